@@ -1,6 +1,8 @@
 package harbinger.worker;
 
 import static org.junit.Assert.assertEquals;
+import static org.junit.Assert.assertFalse;
+import static org.junit.Assert.assertTrue;
 
 import java.io.IOException;
 import java.nio.file.Files;
@@ -8,7 +10,7 @@ import java.nio.file.Path;
 import java.util.concurrent.TimeUnit;
 import org.junit.Test;
 
-/** Plays tests/workers/role_events.txt against the package. */
+/** Plays tests/workers/role_events.txt against the package, and checks what a change of role waits for. */
 public class RoleTest {
     private Role role;
 
@@ -28,6 +30,26 @@ public class RoleTest {
                 }
             }
         }
+    }
+
+    @Test
+    public void aJobFromTheIntakeCountsWhileItIsHeldAndUntilItsAckIsCommitted() {
+        Ledger ledger = new Ledger();
+        Account account = ledger.open("jobs", 1);
+        ledger.beginTransactions();
+        Facts fromTwin = new Facts();
+        fromTwin.twinTag = "twin";
+        ledger.arrive(account, 1, fromTwin, shownTag -> { }, 0);
+        assertFalse(ledger.hasJobFromIntake(account));
+        ledger.arrive(account, 2, new Facts(), shownTag -> { }, 0);
+        for (long tag = 1; tag <= 2; tag++) {
+            ledger.next(0);
+            assertTrue(ledger.hasJobFromIntake(account));
+            ledger.settle(tag, false, Ledger.Outcome.ACK, 0);
+            assertTrue(ledger.hasJobFromIntake(account));
+            ledger.commit();
+        }
+        assertFalse(ledger.hasJobFromIntake(account));
     }
 
     private String play(String[] words, long now) {

@@ -38,7 +38,6 @@ public class ShortLiveTest {
     private final BlockingQueue<String> heard = new LinkedBlockingQueue<>();
     private final List<Socket> sockets = new CopyOnWriteArrayList<>();
     private Channel daemon;
-    private String markerTag;
     private Connection connection;
     private Channel channel;
 
@@ -61,7 +60,7 @@ public class ShortLiveTest {
         for (String queue : List.of(route.work, route.shortQueue, route.marker)) {
             daemon.queueDeclare(queue, true, false, false, null);
         }
-        markerTag = daemon.basicConsume(route.marker, new DefaultConsumer(daemon));
+        daemon.basicConsume(route.marker, new DefaultConsumer(daemon));
         connection = factory.newConnection();
         channel = connection.createChannel();
         channel.basicQos(2);
@@ -195,21 +194,5 @@ public class ShortLiveTest {
         assertEquals(0, daemon.consumerCount(route.shortQueue));
         run(intake);
         assertTrue(channel.isOpen());
-    }
-
-    /** A classic queue stops counting the consumer at once, which shows that it has left. */
-    @Test
-    public void theTwinStaysOnTheWorkQueueUntilAJobFromTheIntakeIsCommitted() throws Exception {
-        daemon.basicCancel(markerTag);
-        daemon.queueDeclare(intake, true, false, false, null);
-        channel.txSelect();
-        consume();
-        run(intake);
-        daemon.basicConsume(route.marker, new DefaultConsumer(daemon));
-        waitUntil(() -> daemon.consumerCount(intake) == 0);
-        run(route.work);
-        assertEquals(0, daemon.consumerCount(route.shortQueue));
-        channel.txCommit();
-        waitForShortRole();
     }
 }

@@ -18,18 +18,13 @@ function scenario(name, play) {
     routes.push(`${s.queue}=${s.work}`);
     instrument({ queues: routes, reports: 'amq.fanout', only: 'short' });
     for (const queue of [short, marker]) await s.admin.assertQueue(queue);
-    const { consumerTag } = await s.admin.consume(marker, () => {});
+    await s.admin.consume(marker, () => {});
     const got = [];
     await play({
       ...s, short, got,
       collect: (message) => got.push(message),
       bodies: () => got.map((message) => message && String(message.content)),
-      closeMarker: () => s.admin.cancel(consumerTag),
       untilShort: () => until(async () => await s.consumers(short) === 1 && await s.consumers(s.queue) + await s.consumers(s.work) === 0),
-      async useQuorumIntake() {
-        await s.admin.deleteQueue(s.queue);
-        await s.admin.assertQueue(s.queue, QUORUM);
-      },
       async openChannel() {
         const connection = await require('amqplib').connect(BROKER, { noDelay: true });
         context.after(() => connection.close());
@@ -93,7 +88,8 @@ describe('the short role', { concurrency: true }, () => {
   });
 
   scenario('a global prefetch ends the short role before a quorum intake would refuse the consumer', async (s) => {
-    await s.useQuorumIntake();
+    await s.admin.deleteQueue(s.queue);
+    await s.admin.assertQueue(s.queue, QUORUM);
     const channel = await s.openChannel();
     await channel.consume(s.queue, s.collect);
     await s.untilShort();
@@ -101,31 +97,6 @@ describe('the short role', { concurrency: true }, () => {
     await s.send(s.queue, 'long');
     await until(() => s.got.length > 0);
     assert.deepEqual([s.bodies(), await s.consumers(s.short)], [['long'], 0]);
-  });
-
-  scenario('the consumer can rejoin a quorum intake that still knows its tag because of an unsettled job', async (s) => {
-    await s.useQuorumIntake();
-    await s.closeMarker();
-    const channel = await s.openChannel();
-    const { BasicCancelOk } = require(`${process.env.NODE_PATH}/amqplib/lib/defs.js`);
-    const { accept } = channel;
-    let hasLeft = false;
-    channel.accept = function (frame) {
-      hasLeft ||= frame.id === BasicCancelOk;
-      return accept.call(this, frame);
-    };
-    await channel.prefetch(2);
-    await channel.consume(s.queue, s.collect);
-    await s.send(s.queue, 'first');
-    await until(() => s.got.length === 1);
-    await s.send(s.short, 'is to be drained');
-    await until(() => hasLeft);
-    await s.admin.purgeQueue(s.short);
-    for (const body of ['second', 'third', 'fourth']) await s.send(s.queue, body);
-    await until(() => s.got.length === 2);
-    channel.ackAll();
-    await until(() => s.got.length === 4);
-    assert.deepEqual(s.bodies(), ['first', 'second', 'third', 'fourth']);
   });
 
   scenario('a process exits by itself once it has closed its connection in the short role', async (s) => {

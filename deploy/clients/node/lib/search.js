@@ -102,6 +102,7 @@ class Search {
       }
       doubts = refusal ? 0 : doubts - 1;
       if (refusal) {
+        this.#probedAt = -Infinity;
         this.isDoubting = false;
         this.isRefused = true;
         this.#seeker.onRefusal(refusal);

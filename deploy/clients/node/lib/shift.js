@@ -1,8 +1,10 @@
 // Moves one consumer of a worker with the setting `only` between the short role and the ordinary one.
 //
 // The daemon stops forwarding while the intake has more workers than the work queue. So the consumer leaves the intake before its
-// twin leaves the work queue, and rejoins it after the twin is back. A quorum queue counts a cancelled consumer until its jobs are
-// settled, so the twin also waits for those. amqplib keeps the consumer's callback all the while.
+// twin leaves the work queue, and rejoins it after the twin is back. amqplib keeps the consumer's callback all the while.
+//
+// Both steps towards the short role wait until no job from the intake is unsettled. Until then a quorum queue counts a cancelled
+// consumer, and on RabbitMQ 3.10 it would deliver those jobs once more to a consumer that rejoins with the same tag.
 'use strict';
 const { warnForbidden } = require('./lookout.js');
 const { Role } = require('./role.js');
@@ -75,7 +77,7 @@ class Shift {
     if (search === pair.short && !this.#seeksShort()) return;
     if (search === pair.work || this.#hasLeft()) {
       pair.subscribeTwin(search);
-    } else if (pair.isOnIntake) {
+    } else if (pair.isOnIntake && !pair.hasJobFromIntake) {
       this.#isLeaving = true;
       pair.leaveIntake(() => {
         this.#isLeaving = false;
@@ -111,10 +113,10 @@ class Shift {
   }
 
   #approach() {
-    const { work, short, hasTwin, isOnIntake } = this.#pair;
-    if (isOnIntake) short.start();
-    else if (this.#hasLeft()) short.renew();
-    else if (!hasTwin && !this.#isLeaving) work.start();
+    const { work, short, hasTwin, hasJobFromIntake } = this.#pair;
+    if (this.#isLeaving) return;
+    if (!hasJobFromIntake) short.renew();
+    else if (!hasTwin) work.start();
   }
 
   /** The intake needs a probe too, because no cancel has told of its deletion, and a refusal would close the channel. */

@@ -15,8 +15,8 @@ import java.util.Set;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Probes one queue until it is usable, for the {@link Search searches} of one connection. A refused consumer closes its channel, so
- * the probe has its own. It also has its own thread, because RabbitMQ can take a minute to answer while the queue's node is down.
+ * Probes one queue until it is usable, for the searches of one connection. A refused consumer closes its channel, so the probe
+ * has its own. It also has its own thread, because RabbitMQ can take a minute to answer while the queue's node is down.
  */
 final class Prober {
     /** Why a queue is not usable. */

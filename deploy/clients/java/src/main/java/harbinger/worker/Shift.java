@@ -8,8 +8,10 @@ import java.util.concurrent.atomic.AtomicBoolean;
  * Moves one consumer between the short role and the ordinary one, for one session. The session's control lock guards it.
  *
  * <p>The daemon stops forwarding while the intake has more workers than the work queue. So the consumer leaves the intake before
- * its twin leaves the work queue, and rejoins it after the twin is back. A quorum queue counts a cancelled consumer until its
- * jobs are settled, so the twin also waits for those.
+ * its twin leaves the work queue, and rejoins it after the twin is back.
+ *
+ * <p>Both steps towards the short role wait until no job from the intake is unsettled. Until then a quorum queue counts a
+ * cancelled consumer, and on RabbitMQ 3.10 it would deliver those jobs once more to a consumer that rejoins with the same tag.
  */
 final class Shift implements Search.Seeker {
     /** RabbitMQ can take a minute to answer while the work queue's node is down. */
@@ -93,18 +95,18 @@ final class Shift implements Search.Seeker {
     }
 
     private void approach() throws IOException {
-        if (onIntake && twin.shortQueue.isFresh()) {
-            twin.session.withoutAcks(() -> owner.leaveIntake(twin.session));
-            onIntake = false;
-        }
-        if (!onIntake && twin.session.ledger.hasJobFromIntake(twin.account)) {
+        if (twin.session.ledger.hasJobFromIntake(twin.account)) {
             if (!twin.isOnWork()) {
                 twin.work.start();
             }
-        } else if (!onIntake && twin.shortQueue.isFresh()) {
-            twin.subscribe(twin.shortQueue);
-        } else {
+        } else if (!twin.shortQueue.isFresh()) {
             twin.shortQueue.start();
+        } else if (onIntake) {
+            twin.session.withoutAcks(() -> owner.leaveIntake(twin.session));
+            onIntake = false;
+            followLater(); // a delivery may have crossed the cancel
+        } else {
+            twin.subscribe(twin.shortQueue);
         }
     }
 

@@ -91,7 +91,8 @@ final class Twin extends DefaultConsumer implements Search.Seeker {
 
     @Override
     public void usable(Search search) {
-        if (suspect == search) { // the queue was there all along, so an overdue job made RabbitMQ cancel the twin
+        if (suspect == search && !search.isDoubting()) {
+            // The queue was there all along, so an overdue job made RabbitMQ cancel the twin.
             suspect = null;
             session.requeueParked(account);
             if (session.ledger.takeOverdue(account)) {
@@ -243,8 +244,8 @@ final class Twin extends DefaultConsumer implements Search.Seeker {
         if (session.cancelsOnTimeout) {
             session.ledger.suspectTimeout(account);
         }
-        suspect = search;
         search.doubt();
+        suspect = search;
         session.quietly(() -> {
             if (search == shortQueue) {
                 shift.lose();
