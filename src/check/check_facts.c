@@ -24,6 +24,9 @@ void check_facts_init(struct check_facts *e, const struct conf *c)
     *e = (struct check_facts){.conf = c, .cluster = "", .doubts_api = management_is_guessed(c)};
     topology_of(c, &e->wanted);
     conf_spill_queue_name(c, 0, e->spill_queue);
+    struct short_names names;
+    (void)short_names_of(c, &names);
+    memcpy(e->short_queue, names.queue, sizeof e->short_queue);
     check_facts_forget_answers(e);
 }
 
@@ -184,6 +187,10 @@ bool check_facts_probe_for(const struct check_facts *e, enum need need, struct p
         probe_if(true, PROBE_BIND, c->intake.queue, out);
         return copies_exchange_name(c->intake.queue, out->exchange, sizeof out->exchange) &&
                creates_copies;
+    case NEED_COUNT_SHORT:
+        return probe_if(restores && e->short_queue[0] != '\0' &&
+                            !check_facts_shows_missing(e, e->short_queue),
+                        PROBE_COUNT, e->short_queue, out);
     case NEED_COUNT_WORK:
     case NEED_COUNT_UNLISTED:
     case NEED_CREATE_SPILL:
@@ -229,6 +236,10 @@ void check_facts_forget_queues(struct check_facts *e)
     if (e->wanted.has_heir) {
         forget(e, QUESTION_QUEUE(e->conf->work.queue));
         forget(e, QUESTION_RULES(e->conf->work.queue));
+    }
+    if (e->watches_short_queue) {
+        forget(e, QUESTION_QUEUE(e->short_queue));
+        forget(e, QUESTION_RULES(e->short_queue));
     }
     e->has_just_answered = e->intake_was_unreadable = false;
 }
@@ -354,6 +365,13 @@ static bool next_about(const struct check_facts *e, const struct topology_object
     return check_facts_is_open(e, QUESTION_BINDINGS(o->name), out);
 }
 
+/* A daemon without short workers asks only before a topology check, for a queue that an earlier one has left. */
+static bool asks_about_short_queue(const struct check_facts *e, bool own_queues)
+{
+    return e->short_queue[0] != '\0' &&
+           (e->is_of_daemon ? own_queues || e->watches_short_queue : !own_queues);
+}
+
 bool check_facts_next_question(const struct check_facts *e, bool own_queues,
                                struct management_path *out)
 {
@@ -368,6 +386,8 @@ bool check_facts_next_question(const struct check_facts *e, bool own_queues,
     }
     if (own_queues && e->is_quiet && !e->conf->spill.enabled &&
         next_about_queue(e, e->spill_queue, out))
+        return true;
+    if (asks_about_short_queue(e, own_queues) && next_about_queue(e, e->short_queue, out))
         return true;
     for (size_t i = 0; e->is_quiet && !own_queues && i < CONF_N_UNLISTED; i++)
         if (e->conf->unlisted[i][0] != '\0' && next_about_queue(e, e->conf->unlisted[i], out))

@@ -15,6 +15,7 @@
 #include "base/err.h"
 #include "check/management.h"
 #include "check/settings.h"
+#include "config/short_queue.h"
 #include "config/spill.h"
 #include "config/to_topology.h"
 #include "core/spill/lanes.h"
@@ -33,6 +34,7 @@ enum need {
     NEED_CREATE_REPORTS_EXCHANGE,
     NEED_READ_NEW_WORK,
     NEED_COUNT_WORK,
+    NEED_COUNT_SHORT,
     /* The sidecar forwards without these four, but needs them to restore jobs to the intake. */
     NEED_RESTORE_READ,
     NEED_RESTORE_CREATE,
@@ -54,6 +56,7 @@ struct check_facts {
     bool is_quiet;       /* the owner may set it; the probes then avoid errors in RabbitMQ's log */
     /* The owner may set it. A daemon counts the workers itself, and logs what RabbitMQ refuses during a restore. */
     bool is_of_daemon;
+    bool watches_short_queue; /* such an owner sets it while it uses that queue */
     /* The owner may set it. A daemon knows more about the intake than one check can see. */
     const struct queue_facts *intake_in_force;
 
@@ -69,6 +72,7 @@ struct check_facts {
     json_t *earlier;       /* the answers before check_facts_forget_queues, or NULL */
     bool skips_statistics; /* they are asked for only if a queue's policies need them */
     char spill_queue[CONF_QUEUE_NAME_BYTES]; /* the first one */
+    char short_queue[ROUTE_NAME_BYTES];      /* "" if there can be none */
     struct err no_management;   /* why the API cannot be asked; its code is 0 if it can */
     bool doubts_api;            /* it was guessed, and has never shown that it is this cluster's */
     bool has_just_answered;     /* an earlier question of this check run got an answer */
@@ -105,7 +109,7 @@ bool check_facts_next_question(const struct check_facts *e, bool own_queues,
 void check_facts_take_answer(struct check_facts *e, const struct management_path *question,
                              const struct management_answer *a);
 void check_facts_forget_answers(struct check_facts *e);
-/* Forgets only the answers about the intake, its bindings and the sidecar's work queue, so that these are asked for again. */
+/* Forgets only the answers about the intake, its bindings and the sidecar's work queues, so that these are asked for again. */
 void check_facts_forget_queues(struct check_facts *e);
 /* Whether the question has not been asked. It is copied to *out. */
 bool check_facts_is_open(const struct check_facts *e, struct management_path question,

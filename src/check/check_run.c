@@ -74,7 +74,7 @@ static void on_probed(void *ctx)
 /* Whether the management API can change which probe this need calls for. */
 static bool depends_on_api(enum need need)
 {
-    return need == NEED_WRITE_COPIES || need == NEED_READ_NEW_WORK ||
+    return need == NEED_WRITE_COPIES || need == NEED_READ_NEW_WORK || need == NEED_COUNT_SHORT ||
            (need >= NEED_COUNT_UNLISTED && need < NEED_CREATE_SPILL);
 }
 

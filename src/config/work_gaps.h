@@ -38,6 +38,7 @@
 #define HARBINGER_CONFIG_WORK_GAPS_H
 
 #include "config/work_priority.h"
+#include "io/amqp/short_names.h"
 
 /* A gap is a way in which workers of the work queue fare differently from workers of the intake. */
 enum work_gap {
@@ -66,6 +67,10 @@ enum work_gap {
     WORK_GAP_TENANTS,
     WORK_N_GAPS
 };
+
+#define WORK_ONE_POLICY                                                              \
+    "let one policy match both queues, which for the usual names takes the pattern " \
+    "^(harbinger\\.work\\.)?QUEUE" SHORT_QUEUE_PATTERN "$"
 
 #define GAP(name) (1U << WORK_GAP_##name)
 

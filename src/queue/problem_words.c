@@ -51,6 +51,8 @@ static const struct problem usual[PROBLEM_IDS] = {
     WORDS(LARGE_PREFETCH,
           "the workers have a large prefetch, and the jobs that wait in it cannot be reordered",
           PREFETCHED_FIX, JOBS),
+    WORDS(SHORT_WORKER, "a short worker runs all jobs, because Harbinger cannot use the short queue safely",
+          "remove the cause, which the problem names, or unset HARBINGER_WORKER_ONLY", CHECK),
     WORDS(SHARED_WORK_QUEUE, "another daemon forwards the jobs of another queue to the same work queue",
           REPLICA_CONFLICT_FIX, RESTART),
     WORDS(DEEP_BACKLOG, "the backlog is deeper than the window, so short jobs wait behind it in RabbitMQ",

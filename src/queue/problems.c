@@ -32,6 +32,7 @@ static const struct problem_kind kinds[PROBLEM_IDS] = {
                            .hides = BIT(ONE_KEY)},
     [PROBLEM_ONE_KEY] = {"one_key", .is_advice = true},
     [PROBLEM_LARGE_PREFETCH] = {"large_prefetch", .is_advice = true},
+    [PROBLEM_SHORT_WORKER] = {"short_worker", .is_advice = true, .is_only_logged_here = true},
     [PROBLEM_SHARED_WORK_QUEUE] = {"shared_work_queue", .is_advice = true},
     [PROBLEM_DEEP_BACKLOG] = {"deep_backlog", .is_advice = true},
     [PROBLEM_STRANDED] = {"stranded", .is_advice = true, .is_only_logged_here = true},

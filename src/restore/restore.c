@@ -106,6 +106,11 @@ static bool reads_work_queue(const struct restore *r)
     return r->o.n_spill_queues == 0;
 }
 
+static const char *target_of(const struct restore *r)
+{
+    return r->o.onward != NULL ? r->o.conf->work.queue : r->o.conf->intake.queue;
+}
+
 static void wake(void *ctx)
 {
     struct restore *r = ctx;
@@ -241,7 +246,7 @@ static void on_closed(void *ctx, const struct loss *why)
 
 static void count_intake(struct restore *r)
 {
-    amqp_queue_declare_t declare = {.queue = lib_string(r->o.conf->intake.queue), .passive = true};
+    amqp_queue_declare_t declare = {.queue = lib_string(target_of(r)), .passive = true};
     int code = r->channel != NULL
                    ? channel_call(r->channel, AMQP_QUEUE_DECLARE_METHOD, &declare, on_count)
                    : ERR_LOST;
@@ -297,7 +302,7 @@ static void put(struct restore *r, const struct copier_item *item)
     const struct conf *conf = r->o.conf;
     struct copier_options options = {
         .link = r->o.publish,
-        .queue = conf->intake.queue,
+        .queue = target_of(r),
         .login = r->login,
         .impersonate = true, /* the first job of another user shows whether that is so */
         .may_declare = conf->amqp.topology == CONF_TOPOLOGY_DECLARE,
@@ -478,8 +483,9 @@ static bool has_tried_way_back(struct restore *r)
 static void probe(struct restore *r, const struct restore_reader_view *v)
 {
     struct loss refusal;
-    bool is_clear = has_tried_way_back(r) &&
-                    canary_is_clear(r->canary, text_of(""), text_of(r->o.conf->intake.queue));
+    struct text exchange = text_of(r->o.onward != NULL ? r->o.onward : "");
+    bool is_clear =
+        has_tried_way_back(r) && canary_is_clear(r->canary, exchange, text_of(target_of(r)));
     if (is_clear && canary_take_refusal(r->canary, &refusal))
         fail(r, ERR_REFUSED, refusal.text);
     else if (!is_clear && (clock_now() >= r->due_at || (!can_publish(r) && !r->o.is_command)))

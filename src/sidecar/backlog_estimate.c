@@ -28,7 +28,7 @@ struct queue_sight sidecar_sight(const struct queue *q)
     bool follows_counts = s->decision.backoff_for < WAITS_COUNTS_LAST_FOR &&
                           (intake.waiting == 0 || (replica_queue_stats(q->replicas).peers == 0 &&
                                                    s->decision.intake_workers == 0));
-    (void)headroom_depth(s->headroom, &work);
+    (void)sidecar_depth(s, &work);
     return (struct queue_sight){
         .silent_for = mono_max(headroom_silent_for(s->headroom),
                                queue_depth_silent_for(s->count.intake, clock_now())),
@@ -200,7 +200,7 @@ static void settle_work_queue(struct backlog_estimate *s, const struct sidecar *
 {
     struct inventory *inv = &s->inventory;
     struct inventory_order order = order_of(sidecar);
-    uint64_t n_come = headroom_unseen(sidecar->headroom);
+    uint64_t n_come = sidecar_n_unseen(sidecar);
     double n_now = fmax((double)(depth.waiting + n_come) - inv->unreported.n_ended_since, 0);
     s->has_inherited = has_other_jobs(s, n_now) &&
                        !sidecar->queue.health_check.is_rid_of_inherited &&

@@ -40,6 +40,9 @@ struct work_stats sidecar_stats(const struct sidecar *s)
     bool has_mover = s->sorting.run != NULL || s->sorting.phase == FORWARD_FORWARDING ||
                      s->sorting.others_phase == FORWARD_MOVING;
     work.depth.consumers -= has_mover && work.depth.consumers > s->decision.intake_workers;
+    work.short_queue = short_queue_stats(s);
+    work.depth.waiting = clamped((uint64_t)work.depth.waiting + work.short_queue.depth.waiting);
+    work.depth.consumers += work.short_queue.depth.consumers;
     work.full = headroom_is_full(s->headroom);
     work.is_away = headroom_is_away(s->headroom);
     work.limit = headroom_limit(s->headroom);
@@ -75,12 +78,13 @@ struct queue_view sidecar_view(const struct queue *q)
 {
     const struct sidecar *s = sidecar_of(q);
     struct queue_depth_value depth;
-    uint64_t in_work_queue = headroom_depth(s->headroom, &depth) ? depth.waiting : 0;
+    uint64_t in_work_queue = sidecar_depth(s, &depth) ? depth.waiting : 0;
     return (struct queue_view){
         .ends_with_workers = s->is_auto_delete,
         .may_lack_topology = sidecar_failure(s)[0] != '\0',
         .is_busy = s->restoring.run != NULL || s->sorting.run != NULL ||
-                   s->decision.pass.hands_over || leftovers_are_moving(s->leftovers),
+                   s->decision.pass.hands_over || leftovers_are_moving(s->leftovers) ||
+                   (s->short_queue != NULL && s->short_queue->run != NULL),
         .n_waiting = in_work_queue + sidecar_leftovers(s).ready,
     };
 }
@@ -126,6 +130,9 @@ void sidecar_add_problems(const struct queue *q, struct problems *out)
                                             REPLICA_CONFLICT_FIX, .remedy = REMEDY_RESTART});
     if (sidecar_prefetch_problem(s) != NULL)
         problems_add(out, sidecar_prefetch_problem(s));
+    struct problem of_short_worker;
+    if (short_queue_problem(s, &of_short_worker))
+        problems_add(out, &of_short_worker);
     leftovers_add_problems(s->leftovers, out);
     /* The verdict on health tells of missing workers. Unlike the finding, it gives an autoscaler time, and ends as soon as a
      * worker comes. It says nothing if the intake has workers. */

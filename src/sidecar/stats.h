@@ -7,7 +7,18 @@
 
 #include <stddef.h>
 
-/* Publishing into work.queue. */
+/* The short queue. */
+struct short_stats {
+    bool present; /* there is a short worker, or the queue has been in use */
+    const char *queue;
+    bool is_open;          /* this daemon consumes the marker */
+    const char *hindrance; /* why it does not, in a word; or "" */
+    uint32_t workers;
+    struct queue_depth_value depth;
+    uint64_t confirmed, moved; /* jobs that have entered it, and those that were moved on */
+};
+
+/* Publishing into work.queue. The jobs and the consumers include the short queue's. */
 struct work_stats {
     bool present;
     const char *queue;
@@ -34,6 +45,7 @@ struct work_stats {
     bool is_learning;                 /* see pipeline_is_learning */
     bool depth_known;
     struct queue_depth_value depth;
+    struct short_stats short_queue;
 
     /* The decision of core/forward. */
     enum forward_obstacle obstacle;

@@ -3,6 +3,7 @@
 #include "base/err.h"
 #include "base/num.h"
 #include "io/amqp/header_names.h"
+#include "io/amqp/short_names.h"
 #include "io/amqp/ttl.h"
 #include "io/amqp/wire.h"
 
@@ -189,7 +190,7 @@ static uint64_t count_false_rejections(const struct death_history *h, const stru
 {
     uint64_t n = 0;
     for (const struct death *d = h->v; d < h->v + h->n; d++)
-        if (text_equal(d->queue, v->work_queue) && !is_repeated_by_intake(d))
+        if (names_a_work_queue(d->queue, v->work_queue) && !is_repeated_by_intake(d))
             n += d->count;
     return n;
 }
@@ -228,7 +229,7 @@ static bool credit_intake(const struct props *props, const struct death_history 
     out->n = 0;
     for (size_t i = 0; i < h->n; i++) {
         struct death d = h->v[i];
-        bool of_work = text_equal(d.queue, v->work_queue),
+        bool of_work = names_a_work_queue(d.queue, v->work_queue),
              of_intake = text_equal(d.queue, v->intake);
         if (of_work || of_intake)
             d.queue = avoids_cycle && !is_rejection(&d) ? v->work_queue : v->intake;

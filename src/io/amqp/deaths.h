@@ -11,7 +11,7 @@
  * a history from Harbinger has an additional field, DEATHS_MARK.
  *
  * On every version, workers look for the deaths of their own queue. So those in the work queue are credited to the intake,
- * and their `original-expiration` becomes the producer's (ttl.h).
+ * and their `original-expiration` becomes the producer's (ttl.h). A death in the short queue counts as one in the work queue.
  *
  * A history has at most DEATHS_MAX entries, and travels in x-harbinger-deaths. A death that took the way back is
  * counted only once. RabbitMQ 3 would take a second expiry under the intake's name for a cycle, and drop the job. So on

@@ -211,6 +211,11 @@ static const char *const bad[][2] = {
     {PROXY "queues:\n- match: a\n- match: a\n", "t:5:3: queues: 'a' in vhost '*' is listed twice"},
     {"queues:\n- {name: a, work: {queue: w}}\n- {name: b, work: {queue: w}}\n",
      "t:3:20: work.queue: 'w' is also the work.queue of the entry 'a' on line 2"},
+    {"queues:\n- name: a.only-short\n- name: a\n",
+     "t:2:3: work.queue: 'harbinger.work.a.only-short' is also the short queue of the entry 'a' on "
+     "line 3"},
+    {"queues:\n- {name: a, work: {queue: w}}\n- name: w.only-short.open\n",
+     "t:3:3: name: 'w.only-short.open' is also the short marker of the entry 'a' on line 2"},
     {"queues:\n- {name: a, parked: {queue: a}}\n", "t:2:22: parked.queue: 'a' is also the name of"},
     {"queues:\n- name: harbinger.reports.a\n- name: a\n",
      "t:2:3: name: 'harbinger.reports.a' is also the reports.queue of the entry 'a' on line 3"},

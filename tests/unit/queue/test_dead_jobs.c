@@ -208,6 +208,23 @@ START_TEST(a_round_of_a_retry_loop_counts_once_and_for_the_intake)
 }
 END_TEST
 
+START_TEST(a_death_in_the_short_queue_counts_as_one_in_the_work_queue)
+{
+    const struct entry *rejected = HISTORY({"wait", "expired", 1}, {"jobs", "rejected", 1},
+                                           {"work.only-short", "rejected", 1});
+    const struct entry *expired =
+        HISTORY({"jobs", "rejected", 1}, {"work.only-short", "expired", 1});
+    ck_assert_str_eq(forwarded(job("", rejected, HISTORY({"jobs", "rejected", 2}), 0), true, false),
+                     "wait expired 1;jobs rejected 3;");
+    ck_assert_str_eq(forwarded(job("", expired, NULL, 0), true, false), "jobs expired 1;");
+    ck_assert_str_eq(forwarded(job("", expired, NULL, 0), true, true),
+                     "jobs rejected 1;work expired 1;");
+    ck_assert_str_eq(
+        forwarded(job("", HISTORY({"work.other", "rejected", 1}), NULL, 0), true, false),
+        "work.other rejected 1;");
+}
+END_TEST
+
 START_TEST(a_round_through_the_detour_counts_like_any_other)
 {
     const struct entry *before = HISTORY({"wait", "expired", 2}, {"jobs", "rejected", 2});
@@ -259,6 +276,7 @@ Suite *suite(void)
         a_history_that_is_too_long_keeps_no_job_alive,
         a_job_at_the_delivery_limit_spends_as_many_deliveries_in_the_intake,
         a_round_of_a_retry_loop_counts_once_and_for_the_intake,
+        a_death_in_the_short_queue_counts_as_one_in_the_work_queue,
         a_round_through_the_detour_counts_like_any_other,
         an_expiry_is_no_rejection_unless_rabbitmq_3_would_see_a_cycle,
         a_death_in_the_work_queue_names_the_producers_expiration,
