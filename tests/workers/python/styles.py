@@ -124,6 +124,19 @@ def cancelling_during_a_probe():
     channel.connection.close()
 
 
+def closing_during_a_count():
+    """The package's spare channel ends while the connection closes the application's."""
+    def close_after_the_count(*arguments):
+        while not counts:
+            channel.connection.sleep(0.01)
+        close(*arguments)
+
+    channel, counts = blocking_channel(1), []
+    close, channel.close = channel.close, close_after_the_count
+    channel._impl._harbinger_wrapper._count(QUEUE, counts.append)
+    channel.connection.close()
+
+
 def recovering():
     channel = blocking_channel(1)
     next(channel.consume(QUEUE))

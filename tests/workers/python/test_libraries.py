@@ -173,6 +173,10 @@ def a_probe_that_outlasts_its_consumer_is_ignored():
     _play("cancelling_during_a_probe", direct="", forwarded="z", left="z")
 
 
+def a_count_that_ends_while_the_connection_closes_raises_nothing():
+    _play("closing_during_a_count", direct="", forwarded="z", left="z")
+
+
 def threads_start_from_inside_gevents_hub():
     harness.need("gevent")
     _play("gevent_adapter", first_line="from gevent import monkey; monkey.patch_all()")

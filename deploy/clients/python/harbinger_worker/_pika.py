@@ -1,7 +1,7 @@
 """Wraps pika.channel.Channel, which lies under every adapter, including BlockingConnection.
 
 Only public methods are replaced. These private members are used, and checked first: Channel._rpc, Channel._consumers,
-Channel._blocking, Channel._send_method, Channel._set_cookie, Connection._channels, Connection._adapter_add_callback_threadsafe,
+Channel._blocking, Channel._send_method, Channel._get_cookie, Connection._channels, Connection._adapter_add_callback_threadsafe,
 Connection._adapter_call_later and BlockingChannel._impl. With pika.Connection, which comes after pika 1.4, a channel's
 _channel is used if it is there.
 """
@@ -36,7 +36,7 @@ def install(settings: Callable[[], Settings]) -> None:
     """Changes nothing if it raises."""
     if not pika.__version__.startswith("1."):
         raise _patch.Unrecognised(f"version {pika.__version__}")
-    _patch.require(Channel, "_rpc", "_send_method", "_set_cookie")
+    _patch.require(Channel, "_rpc", "_send_method", "_get_cookie")
     _patch.require(BlockingChannel, "basic_cancel", "basic_consume", "cancel", "consume")
     _patch.require(Connection, "_adapter_add_callback_threadsafe", "_adapter_call_later")
     plain = _patch.originals(Channel, PikaChannel, METHODS)
@@ -362,7 +362,8 @@ class PikaChannel(ChannelWrapper):
         if number is None or not connection.is_open:
             return False
         channel = ask(connection, work, on_answer, number)
-        channel._set_cookie(SimpleNamespace(is_open=False))  # BlockingConnection.close() takes it for a BlockingChannel
+        # BlockingConnection.close() takes the cookie for a BlockingChannel, even if this channel has closed and dropped it since.
+        channel._get_cookie = lambda: SimpleNamespace(is_open=False)
         setattr(channel, _log.PROBE_MARK, True)
         return True
 
