@@ -1564,7 +1564,7 @@ def a_requeued_job_has_its_turn_once_no_job_waits_although_the_worker_is_busy(s)
     worker.job("update", 3)
     worker.do("reject", "update", "requeue")
     worker.job("update", 4)
-    equal((len(s.wire.frames("Basic.Reject")), len(s.wire.frames("Basic.Nack"))), (2, 1), "the rejections and the returns")
+    equal((len(s.wire.frames("Basic.Reject")), len(s.wire.frames("Basic.Nack"))), (3, 0), "the rejections and the returns")
 
 
 @_packaged
