@@ -42,7 +42,8 @@ test('settings are trimmed, and an empty variable is unset', () => {
 
 test('an option overrides its variable', () => {
   const environment = { HARBINGER_WORKER_QUEUES: '=', HARBINGER_WORKER_PREFETCH: 'x', HARBINGER_WORKER_REPORTS: 'other' };
-  assert.deepEqual(parseSettings({ queues: ['a=b'], prefetch: 65535, reports: 'r', only: 'short' }, { ...environment, HARBINGER_WORKER_ONLY: 'x' }),
+  environment.HARBINGER_WORKER_ONLY = 'x';
+  assert.deepEqual(parseSettings({ queues: ['a=b'], prefetch: 65535, reports: 'r', only: 'short' }, environment),
     { workQueues: new Map([['a', 'b']]), prefetch: 65535, reports: 'r', only: 'short' });
 });
 
