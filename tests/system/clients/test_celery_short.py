@@ -32,6 +32,10 @@ APPLICATION = """
 import threading, harbinger_celery
 # Without a second thread, Celery 5.2 shuts down inside its signal handler, and can hang there.
 threading.Thread(target=threading.Event().wait, daemon=True).start()
+# No task has a countdown, and in Celery 5.6 this step would declare 28 quorum queues.
+from celery.worker.consumer import Consumer
+steps = Consumer.Blueprint.default_steps
+steps[:] = [step for step in steps if not step.endswith("DelayedDelivery")]
 os.environ["HARBINGER_WORKER_ONLY"] = {only!r}
 names = {intakes!r}
 harbinger_celery.use_work_queue(app, queue=names)
