@@ -55,6 +55,7 @@ def job(self):
 """
 SCENARIOS, RUNS = {}, {}
 _one_start = threading.Lock()  # a start takes much CPU time, and a new worker waits only 2 s for its first answer
+_one_cleanup = threading.Lock()  # a new shop deletes the default queues, and two deletions of a quorum queue can collide
 
 
 class _Queue:
@@ -108,7 +109,8 @@ class _Site(contextlib.ExitStack):
         self.name = queues[0].intake
         self.wire = self.enter_context(contextlib.closing(Wiretap(harness.amqp_port())))
         code = APPLICATION.format(only=only, intakes=[queue.intake for queue in queues], arguments=arguments, late=late)
-        self.shop = self.enter_context(_Shop(code, python))
+        with _one_cleanup:
+            self.shop = self.enter_context(_Shop(code, python))
         self.app = self.enter_context(celery.Celery(broker=harness.AMQP, set_as_current=False))
         self.app.conf.control_exchange = self.name
         return queues
