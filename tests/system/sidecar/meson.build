@@ -13,8 +13,8 @@ test('work_sorting', with_rabbit, args: ['--needs', 'pip', '--plugins', 'rabbitm
   suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 600, priority: 1, depends: harbingerd)
 test('removed_ways', with_rabbit, args: ['--plugins', 'rabbitmq_management', python.full_path(), files('test_removed_ways.py')],
   suite: ['integration', 'sidecar'], protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])
-foreach name, tags : {'origin': ['rabbitmq3'], 'routing_key': [], 'stray_worker': ['rabbitmq3'], 'work_deadlines': [],
-                      'work_restore': []}
+foreach name, tags : {'origin': ['rabbitmq3'], 'routing_key': [], 'short_worker': [], 'stray_worker': ['rabbitmq3'],
+                      'work_deadlines': [], 'work_restore': []}
   test(name, with_rabbit, args: ['--plugins', 'rabbitmq_management', '--conf', 'collect_statistics_interval = 300',
       python.full_path(), files('test_@0@.py'.format(name))],
     suite: ['integration'] + tags + ['sidecar'], protocol: 'tap', env: live_env, timeout: 300, depends: [harbinger_cli, harbingerd])

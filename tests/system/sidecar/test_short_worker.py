@@ -1,0 +1,200 @@
+"""The daemon's side of a short worker, on a real RabbitMQ. The simulation covers the timing and the faults.
+
+Plain consumers play the workers, a thread sends the short worker's status, and reports teach the daemon, so no duration decides.
+"""
+import contextlib
+import json
+import pathlib
+import threading
+import uuid
+
+import pika
+
+from rig import CLASSIC, INTAKE, WORK, Application, equal, forwarded_kinds, harness, side_by_side, wait_until
+
+SHORT = f"{WORK}.only-short"
+MARKER = f"{SHORT}.open"
+DURATIONS = {"-/mail": 200, "-/export": 60_000}
+DEAD_LETTERS = {"dead-letter-exchange": "amq.fanout"}
+MANAGED = {"management.uri": f"http://127.0.0.1:{harness.fact('http')}/"}
+LOG = pathlib.Path(json.loads(harness.evaluate("hd(rabbit:log_locations()).")))
+
+
+@contextlib.contextmanager
+def _statuses(app):
+    """A short worker tells of itself while the block runs."""
+    status = json.dumps({"name": "short", "queues": [{"queue": INTAKE, "slots": 1, "only": "short"}]})
+    properties = pika.BasicProperties(expiration="5000", headers={"x-harbinger-worker": status})
+    has_ended = threading.Event()
+
+    def tell():
+        with harness.connect(app.v.uri()) as connection:
+            channel = connection.channel()
+            while not has_ended.wait(0.5):
+                channel.basic_publish(harness.REPORTS_EXCHANGE, "", b"[]", properties)
+
+    thread = threading.Thread(target=tell)
+    thread.start()
+    try:
+        yield
+    finally:
+        has_ended.set()
+        thread.join()
+
+
+def _short(app):
+    return app.daemon.status()["work"].get("short") or {}
+
+
+def _await_short(app, **wanted):
+    wait_until(lambda: wanted.items() <= _short(app).items(), what=lambda: f"{wanted} in {_short(app)}: {app.daemon.log()}")
+
+
+def _await_marker(app, n_daemons):
+    wait_until(lambda: app.v.channel.queue_declare(MARKER, passive=True).method.consumer_count == n_daemons,
+               what=f"{n_daemons} consumers of the marker")
+
+
+def _errors(app):
+    """The channel errors in the vhost. An error of its own shows that RabbitMQ has written all before it."""
+    mark = f"mark.{uuid.uuid4().hex}"
+    with contextlib.suppress(pika.exceptions.ChannelClosedByBroker):
+        app.v.connection.channel().queue_declare(mark, passive=True)
+    lines = wait_until(lambda: mark in (text := LOG.read_text(errors="replace")) and text, what="the mark").splitlines()
+    return [line for before, line in zip(lines, lines[1:])
+            if "caused a channel exception" in line and app.v.name in before and "only-short" in line]
+
+
+def _start(app, is_managed):
+    """Returns the ordinary worker. It consumes only the work queue, so that it takes no job before the daemon does."""
+    app.declare_intake()
+    app.v.channel.queue_bind(INTAKE, "amq.topic", "order.*")
+    app.start_daemon(is_managed=is_managed)
+    worker = app.start_worker(WORK)
+    app.teach(DURATIONS)
+    return worker
+
+
+def _open(app, stack):
+    """Returns the short worker, once the daemon sends it jobs. The ordinary worker then has a long job, and another one waits."""
+    as_ordinary = app.subscribe(WORK)
+    stack.enter_context(_statuses(app))
+    _await_short(app, open=True)
+    worker = app.subscribe(SHORT)
+    as_ordinary.close()
+    _await_short(app, consumers=1, open=True)
+    app.publish(["long 1", "long 2"], type="export")
+    return worker
+
+
+def _serves(kind):
+    with Application(kind=kind) as app, contextlib.ExitStack() as stack:
+        app.v.channel.queue_bind(app.v.declare("dead"), "amq.fanout")
+        app.v.policy(rf"(harbinger\.work\.)?{INTAKE}(\.only-short)?", DEAD_LETTERS)
+        ordinary = _start(app, is_managed=True)
+        assert not {SHORT, MARKER} & app.v.queues().keys() and not _short(app), "something exists without a short worker"
+        short = _open(app, stack)
+        queues = app.v.queues()
+        equal((queues[SHORT], queues[MARKER][0]), (queues[WORK], "classic"))
+
+        app.publish(["a", "b", "c", "d"], "amq.topic", "order.mail", type="mail", expiration="3600000")
+        job = short.take()
+        equal((job.body, job.method.exchange, job.method.routing_key), (b"a", f"harbinger.to.{SHORT}", "order.mail"))
+        short.channel.basic_reject(job.tag, requeue=False)
+        app.v.wait_depth("dead", 1)
+        method, properties, body = app.v.get("dead")
+        equal((body, method.routing_key, [death["queue"] for death in properties.headers["x-death"]]),
+              (b"a", "order.mail", [INTAKE, SHORT]), "the dead letter")
+        equal(short.take().body, b"b")
+        _await_short(app, waiting=2, confirmed=4)
+        status = app.daemon.status()
+        equal((status["work"]["waiting"], status["work"]["consumers"]), (3, 2), "both queues' jobs and consumers")
+
+        short.close()
+        _await_short(app, moved=3, waiting=0)
+        jobs = {job.body: job for job in (ordinary.take() for _ in range(5)) if ordinary.finish(job)}
+        equal(sorted(jobs), [b"b", b"c", b"d", b"long 1", b"long 2"])
+        for body in b"b", b"c":
+            method, headers = jobs[body].method, jobs[body].properties.headers
+            equal((method.exchange, method.routing_key, headers["x-harbinger-exchange"], headers.get("x-harbinger-redelivered")),
+                  (f"harbinger.to.{WORK}", "order.mail", "amq.topic", "work" if body == b"b" else None), body)
+            assert int(jobs[body].properties.expiration) < 3_596_000, "the job's time has started again"
+        equal(_errors(app), [])
+        app.kill_daemon()
+        _await_marker(app, 0)
+
+
+def _finds_left_jobs(kind, is_managed):
+    """Nobody tells the second daemon of a short worker, and it runs in shadow mode."""
+    with Application(kind=kind) as app:
+        ordinary = _start(app, is_managed)
+        with contextlib.ExitStack() as stack:
+            short = _open(app, stack)
+            app.publish(["a", "b", "c"], type="mail")
+            equal(short.take().body, b"a")
+            app.kill_daemon()
+        short.close()
+        app.v.wait_depth(SHORT, 3)
+        assert "work restore" in app.v.findings(SHORT, settings=MANAGED if is_managed else None)
+        app.v.channel.queue_purge(f"harbinger.reports.{INTAKE}")
+        app.start_daemon({"mode": "shadow"}, is_managed=is_managed)
+        _await_short(app, moved=3, open=False)
+        equal(sorted(ordinary.work(5)), [b"a", b"b", b"c", b"long 1", b"long 2"])
+        equal(_short(app)["hindrance"], "no_short_worker")
+
+
+def _commands_cover(kind):
+    with Application(kind=kind) as app:
+        ordinary = _start(app, is_managed=False)
+        with contextlib.ExitStack() as stack:
+            short = _open(app, stack)
+            app.publish(["a", "b", "c"], type="mail")
+            app.v.wait_depth(SHORT, 2)
+            equal(json.loads(app.v.cli("purge", "--yes", "--json"))["work"], 3)
+            app.publish(["d"], type="mail")
+            app.kill_daemon()
+        ordinary.close()
+        wait_until(lambda: f"'{SHORT}' has workers" in app.v.cli("work", "restore", code=1))
+        short.close()
+        app.v.wait_depth(SHORT, 2)
+        wait_until(lambda: app.v.channel.queue_declare(SHORT, passive=True).method.consumer_count == 0)
+        assert "restored: 3" in app.v.cli("work", "restore")
+        equal(sorted(body for _, _, body in harness.get_all(app.v.channel, INTAKE)), [b"a", b"d", b"long 1"])
+
+
+def _follows_rules(kind):
+    with Application(kind=kind) as app, contextlib.ExitStack() as stack:
+        _start(app, is_managed=True)
+        _open(app, stack)
+        app.v.policy(rf"(harbinger\.work\.)?{INTAKE}", DEAD_LETTERS)
+        _await_short(app, hindrance="rules")
+        _await_marker(app, 0)
+        app.publish(["a"], type="mail")
+        equal(_short(app)["confirmed"], 0)
+        assert r"(\.only-short)?$" in app.v.findings(SHORT, settings=MANAGED)
+
+
+def _replaces_a_deleted_queue(kind):
+    with Application(kind=kind) as app, contextlib.ExitStack() as stack:
+        ordinary = _start(app, is_managed=False)
+        _open(app, stack)
+        with app.frozen_daemon():
+            app.v.channel.queue_delete(SHORT)
+            app.enqueue(["a"], type="mail")
+        equal(sorted(ordinary.work(3)), [b"a", b"long 1", b"long 2"])
+        equal(app.daemon.status()["work"]["obstacle"], "")
+        app.subscribe(WORK)  # as the short worker does when its consumer is cancelled
+        wait_until(lambda: SHORT in app.v.queues() and _short(app)["open"], what=app.daemon.log)
+
+
+def short_jobs_go_to_the_short_queue_and_none_stays_there():
+    side_by_side([(scenario, kind) for kind in forwarded_kinds() for scenario in (_serves, _follows_rules)]
+                 + [(_finds_left_jobs, kind, kind != CLASSIC) for kind in forwarded_kinds()])
+
+
+def the_short_queue_can_be_purged_restored_and_deleted():
+    side_by_side([(scenario, kind) for kind in forwarded_kinds() for scenario in (_commands_cover, _replaces_a_deleted_queue)])
+
+
+if __name__ == "__main__":
+    harness.main(globals())
