@@ -23,7 +23,7 @@ enum { MOST_REPORTS = 50, SEEDS_FOR_A_PLANT = 5000, SEEDS_THAT_REACH_ALL = 1000 
 
 /* These seeds have a few stories of their own (sidecar/scenario.c), which are not meant to reach every state. */
 #define SPECIAL_FROM  UINT64_C(2000000000)
-#define SPECIAL_UNTIL UINT64_C(2110000000)
+#define SPECIAL_UNTIL UINT64_C(2120000000)
 
 static struct world world, plain;
 

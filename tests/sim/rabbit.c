@@ -18,7 +18,15 @@ enum { MOST_PENDING = 32 };
 enum { HIGHEST_NORMAL = 4, HIGH_PER_NORMAL = 2 };
 
 #define FOR_EACH_QUEUE(q, w) \
-    for (struct rabbit *q = &(w)->rabbit; (q) != NULL; (q) = (q) == (w)->work ? NULL : (w)->work)
+    for (struct rabbit *q = &(w)->rabbit; (q) != NULL; (q) = queue_after(w, q))
+
+static struct rabbit *queue_after(const struct world *w, const struct rabbit *q)
+{
+    return q == &w->rabbit       ? w->work
+           : q == w->work        ? w->short_queue
+           : q == w->short_queue ? w->marker
+                                 : NULL;
+}
 
 static bool is_parted(const struct world *w, const struct connection *c)
 {
@@ -445,13 +453,18 @@ bool rabbit_publish(struct world *w, struct rabbit *q, struct task *t, const str
 
 struct rabbit *rabbit_named(struct world *w, struct text name)
 {
-    return text_is(name, WORK_NAME) ? w->work : &w->rabbit;
+    return text_is(name, WORK_NAME)     ? w->work
+           : text_is(name, SHORT_NAME)  ? w->short_queue
+           : text_is(name, MARKER_NAME) ? w->marker
+                                        : &w->rabbit;
 }
 
 struct rabbit *rabbit_route(struct world *w, const struct content *c)
 {
     if (c->exchange.n == 0)
         return rabbit_named(w, c->routing_key);
+    if (text_is(c->exchange, ROUTE_PREFIX SHORT_NAME))
+        return w->short_queue;
     return text_is(c->exchange, ROUTE_PREFIX WORK_NAME) ? w->work : &w->rabbit;
 }
 
@@ -471,7 +484,11 @@ void rabbit_on_publish(struct world *w, const struct action *e)
     struct task *t = content_task(w, c->body);
     struct rabbit *q = rabbit_route(w, c);
     bool is_returned = c->exchange.n > 0 && q->unbound_until > w->now;
-    trace_session(w, s, q == w->work ? "forwards job" : "copies job", NUMBER(w, tasks, t));
+    trace_session(w, s,
+                  q == w->work          ? "forwards job"
+                  : q == w->short_queue ? "forwards short job"
+                                        : "copies job",
+                  NUMBER(w, tasks, t));
     check_copy(w, t);
     bool is_taken = !is_returned && rabbit_publish(w, q, t, c);
     if (w->on_routed != NULL)
@@ -521,8 +538,10 @@ void rabbit_on_consume(struct world *w, const struct action *e)
         return;
     }
     trace_session(w, s->session,
-                  s->queue == w->work ? "subscribes to the work queue with the prefetch"
-                                      : "subscribes with the prefetch",
+                  s->queue == w->work          ? "subscribes to the work queue with the prefetch"
+                  : s->queue == w->short_queue ? "subscribes to the short queue with the prefetch"
+                  : s->queue == w->marker      ? "subscribes to the marker with the prefetch"
+                                               : "subscribes with the prefetch",
                   (int)s->prefetch);
     s->is_active = true;
     s->since = w->now;

@@ -76,7 +76,7 @@ static inline bool drops_jobs(const struct rabbit *q)
     return q->ttl > 0 || q->max_length > 0;
 }
 
-/* Every name and every exchange leads to the intake, except those of the work queue. */
+/* Every name and every exchange leads to the intake, except those of the work queue, the short queue and the marker. */
 struct rabbit *rabbit_named(struct world *w, struct text name);
 struct rabbit *rabbit_route(struct world *w, const struct content *c);
 /* Returns whether the queue has taken the message. */

@@ -48,7 +48,7 @@ static void put_number(struct buf *out, const char *name, char type, uint64_t va
     put(out, field, sizeof field);
 }
 
-static void put_death(struct buf *out, const struct content *c, enum cause cause)
+static void put_death(struct buf *out, const struct content *c, const char *queue, enum cause cause)
 {
     static const char *const reasons[] = {[CAUSE_REJECTED] = "rejected",
                                           [CAUSE_EXPIRED] = "expired",
@@ -58,7 +58,7 @@ static void put_death(struct buf *out, const struct content *c, enum cause cause
     put_sized(&keys, 'S', c->routing_key);
     put_number(&table, "count", 'l', 1);
     put_field(&table, "reason", 'S', text_of(reasons[cause]));
-    put_field(&table, "queue", 'S', text_of(WORK_NAME));
+    put_field(&table, "queue", 'S', text_of(queue));
     put_number(&table, "time", 'T', (uint64_t)clock_unix_ms() / 1000);
     put_field(&table, "exchange", 'S', c->exchange);
     put_field(&table, "routing-keys", 'A', buf_text(&keys));
@@ -68,13 +68,13 @@ static void put_death(struct buf *out, const struct content *c, enum cause cause
 }
 
 /* RabbitMQ 4 replaces the x-death that a message was published with, and removes its expiration. */
-static const struct content *dead_letter_of(struct world *w, const struct content *c,
-                                            enum cause cause, const char *exchange)
+static const struct content *dead_letter_of(struct world *w, struct entry e, enum cause cause,
+                                            const char *exchange)
 {
     struct buf death = {0};
-    put_death(&death, c, cause);
+    put_death(&death, e.content, e.queue == w->short_queue ? SHORT_NAME : WORK_NAME, cause);
     const struct header h = {text_of(X_DEATH), 'A', buf_text(&death)};
-    struct content *out = content_edit(w, c,
+    struct content *out = content_edit(w, e.content,
                                        &(struct props_edit){.priority = -1,
                                                             .drop_expiration = true,
                                                             .strip = &h.name,
@@ -132,7 +132,7 @@ void deaths_on_dead(struct world *w, struct entry e, enum cause cause)
         world_at(w, w->now + RETURN_TAKES,
                  (struct action){.run = come_back,
                                  .object = e.task,
-                                 .content = dead_letter_of(w, e.content, cause, exchange),
+                                 .content = dead_letter_of(w, e, cause, exchange),
                                  .a = cause});
     else if (exchange != NULL && strcmp(exchange, RETRY_EXCHANGE) == 0)
         fleet_retry(w, e);

@@ -37,7 +37,7 @@ void check_deadline(struct world *w, const struct checkout *d)
     const struct task *t = d->entry.task;
     mono_t ttl = rules_longest_ttl(w, t->due_at - LEARNS_WITHIN);
     mono_t latest = mono_add(mono_add(w->now, ttl), ttl / 99 + MONO_MS);
-    if (d->entry.queue == w->work && d->entry.expires_at > latest)
+    if (is_work_queue(w, d->entry.queue) && d->entry.expires_at > latest)
         world_fail(w, INVARIANT_LIFETIME, "job %d has lost its TTL", NUMBER(w, tasks, t));
 }
 

@@ -3,7 +3,7 @@
 #include "io/amqp/header_names.h"
 #include "queue/queue_impl.h"
 #include "sim/sidecar/figures/figures.h"
-#include "sim/sidecar/site.h"
+#include "sim/sidecar/short.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -96,6 +96,7 @@ static void start(struct world *w, struct worker *k)
 {
     const struct task *t = member_of(w, k)->jobs[0]->entry.task;
     mono_t at = w->now + (w->site->book != NULL ? actors_begin_job(w, k) : 0);
+    member_of(w, k)->started_at = at;
     world_at(w, at + (is_requeued(conduct_of(w, t)) ? REQUEUES_AFTER : t->takes),
              (struct action){.run = finish, .object = k, .epoch = &k->epoch});
 }
@@ -110,7 +111,7 @@ static void report(struct world *w, const struct entry *e, enum settlement how)
                            mono_to_ms(how == SETTLES_REQUEUE ? REQUEUES_AFTER : e->task->takes),
                        .has_duration = true,
                        .outcome = how == SETTLES_ACK ? REPORT_OK : REPORT_ERROR};
-    if (!w->site->has_reports || e->queue != w->work)
+    if (!w->site->has_reports || !is_work_queue(w, e->queue))
         return;
     r.key = id_cut_key(&r.id);
     w->site->audit.has_reported_failure |= r.outcome != REPORT_OK;
@@ -122,12 +123,13 @@ static void report(struct world *w, const struct entry *e, enum settlement how)
 /* The ack and the report wait until RabbitMQ answers. */
 static void finish(struct world *w, const struct action *e)
 {
-    if (w->now < w->rabbit.silent_until) {
-        world_at(w, w->rabbit.silent_until, *e);
-        return;
-    }
     struct worker *k = e->object;
     struct member *m = member_of(w, k);
+    mono_t due_at = mono_max(w->rabbit.silent_until, m->hangs_until);
+    if (w->now < due_at) {
+        world_at(w, due_at, *e);
+        return;
+    }
     const struct checkout *d = m->jobs[0];
     enum settlement how = settlement_for(w, d->entry.task);
     rabbit_send_settlement(w, k->session, d->tag, how);
@@ -151,16 +153,22 @@ void worker_on_delivery(struct world *w, const struct action *e)
     if (k->session != d->taker->session)
         return;
     TRACE(w, "worker %d gets job %d from the %s", NUMBER(w, workers, k),
-          NUMBER(w, tasks, d->entry.task), d->entry.queue == w->work ? "work queue" : "intake");
+          NUMBER(w, tasks, d->entry.task),
+          d->entry.queue == w->work          ? "work queue"
+          : d->entry.queue == w->short_queue ? "short queue"
+                                             : "intake");
     check_deadline(w, d);
     check_moved(w, d);
     check_dead_delivery(w, d);
+    check_short_delivery(w, d);
     /* Only a worker of both queues has a package. */
     if (d->taker->rejects_dead_jobs && deaths_is_dead(d->entry.content)) {
         rabbit_send_settlement(w, k->session, d->tag, SETTLES_DISCARD);
         return;
     }
     expiry_note_delivery(w, d->entry.task);
+    if (m->n_jobs == ARRAY_SIZE(m->jobs))
+        abort();
     m->jobs[m->n_jobs++] = d;
     if (m->n_jobs == 1)
         start(w, k);
@@ -194,19 +202,56 @@ static void subscribe(struct world *w, const struct action *e)
     *s = (struct taker){.queue = e->queue,
                         .session = k->session,
                         .prefetch = w->site->prefetch,
-                        .rejects_dead_jobs = m->role == ROLE_BOTH && e->queue != w->work};
+                        .rejects_dead_jobs = m->role == ROLE_BOTH && !is_work_queue(w, e->queue)};
     session_up(w, k->session, (struct action){rabbit_on_consume, s, .need = NEEDS_QUEUE});
+}
+
+void fleet_subscribe(struct world *w, struct worker *k, struct rabbit *q)
+{
+    subscribe(w, &(struct action){.object = k, .queue = q});
+}
+
+void fleet_unsubscribe(struct world *w, struct worker *k, const struct rabbit *q)
+{
+    struct member *m = member_of(w, k);
+    for (unsigned i = m->n_takers; i-- > 0;) {
+        if (m->takers[i]->queue != q)
+            continue;
+        session_up(w, k->session,
+                   (struct action){rabbit_on_cancel, m->takers[i], .need = NEEDS_QUEUE});
+        m->takers[i] = m->takers[--m->n_takers];
+    }
+}
+
+/* Only the stories about a short worker need these members. */
+static void describe_role(const struct world *w, const struct worker *k, char *out, size_t size)
+{
+    const struct member *m = member_of(w, k);
+    struct props props = {0};
+    if (m->n_jobs > 0)
+        props_parse(&props, m->jobs[0]->entry.content->props);
+    struct text id =
+        m->n_jobs > 0 ? props_header_text(&props, text_of(X_HARBINGER_ID)) : text_of("");
+    snprintf(out, size,
+             ", \"prefetch\": %u, \"consumers\": %d, \"only\": \"%s\", \"is_short\": %s, "
+             "\"running\": [{\"id\": \"%.*s\", \"running_ms\": %d}]",
+             w->site->prefetch, m->role != ROLE_NONE, m->only_short ? "short" : "",
+             w->site->shorts->roles[k - w->workers].is_short ? "true" : "false", (int)id.n,
+             id.n > 0 ? id.p : "", (int)((w->now - m->started_at) / MONO_MS));
 }
 
 static void tell_status(struct world *w, const struct action *e)
 {
-    char status[128];
+    char status[512], role[384] = "";
+    const struct member *m = member_of(w, e->object);
+    if (w->site->shorts != NULL)
+        describe_role(w, e->object, role, sizeof role);
     snprintf(status, sizeof status,
-             "{\"name\": \"%d\", \"queues\": [{\"queue\": \"" QUEUE_NAME "\", \"slots\": 1}]}",
-             NUMBER(w, workers, (struct worker *)e->object));
+             "{\"name\": \"%d\", \"queues\": [{\"queue\": \"" QUEUE_NAME "\", \"slots\": 1%s}]}",
+             NUMBER(w, workers, (struct worker *)e->object), role);
     FOR_EACH_REPLICA (r, w) {
         struct queue *q = process_of(w, r)->queue;
-        if (r->is_running)
+        if (r->is_running && !(m->is_frozen && w->now < m->hangs_until))
             q->ops->hear_worker(q, text_of(status));
     }
     world_at(w, w->now + TELLS_EVERY, *e);
@@ -224,8 +269,10 @@ static void connect_worker(struct world *w, struct worker *k)
 
 static void arrive(struct world *w, const struct action *e)
 {
-    static const char *const words[] = {
-        [ROLE_INTAKE] = "the intake", [ROLE_BOTH] = "both queues", [ROLE_WORK] = "the work queue"};
+    static const char *const words[] = {[ROLE_INTAKE] = "the intake",
+                                        [ROLE_BOTH] = "both queues",
+                                        [ROLE_WORK] = "the work queue",
+                                        [ROLE_SHORT] = "short jobs"};
     struct worker *k = e->object;
     enum role role = is_plain(w) ? ROLE_INTAKE : e->a;
     TRACE(w, "WORKER %d comes for %s", NUMBER(w, workers, k), words[role]);
@@ -234,12 +281,15 @@ static void arrive(struct world *w, const struct action *e)
     if (!k->connection.is_open)
         connect_worker(w, k);
     k->session = session_new(w, &k->connection);
-    member_of(w, k)->role = role;
+    member_of(w, k)->role = role == ROLE_SHORT ? ROLE_BOTH : role;
+    member_of(w, k)->only_short = role == ROLE_SHORT;
     subscribe(w, &(struct action){.object = k, .queue = role == ROLE_WORK ? w->work : &w->rabbit});
     if (role == ROLE_BOTH)
         world_at(w, w->now + e->b * MONO_US,
                  (struct action){subscribe, k, .queue = w->work, .epoch = &k->epoch});
-    if (role == ROLE_BOTH && w->site->has_statuses)
+    if (role == ROLE_SHORT)
+        short_role_begin(w, k);
+    if (member_of(w, k)->role == ROLE_BOTH && w->site->has_statuses)
         tell_status(w, &(struct action){tell_status, k, .epoch = &k->epoch});
     check_staffing(w);
 }
@@ -266,6 +316,22 @@ void fleet_plan_arrival(struct world *w, mono_t at, unsigned worker, enum role r
         w, at,
         (struct action){arrive, &w->workers[worker], .a = role, .b = (uint32_t)(lag / MONO_US)});
     w->calm_at = mono_max(w->calm_at, at);
+}
+
+static void hang(struct world *w, const struct action *e)
+{
+    struct member *m = member_of(w, e->object);
+    TRACE(w, "WORKER %d hangs", NUMBER(w, workers, (struct worker *)e->object));
+    m->hangs_until = w->now + e->a * MONO_MS;
+    m->is_frozen = e->b;
+}
+
+void fleet_plan_hang(struct world *w, mono_t at, unsigned worker, mono_t lasts, bool is_frozen)
+{
+    world_at(w, at,
+             (struct action){hang, &w->workers[worker], .a = (uint32_t)(lasts / MONO_MS),
+                             .b = is_frozen});
+    w->calm_at = mono_max(w->calm_at, at + lasts);
 }
 
 void fleet_plan_departure(struct world *w, mono_t at, unsigned worker, bool is_killed)

@@ -104,7 +104,7 @@ void passes_on_routed(struct world *w, struct replica *r, const struct content *
 static bool is_marked_by_package(const struct world *w, const struct checkout *d,
                                  const struct props *props)
 {
-    if (d->entry.queue == w->work)
+    if (is_work_queue(w, d->entry.queue))
         return is_marked_in_work(props);
     return is_marked_in_intake(props) ||
            (is_back_exchange(d->entry.content->exchange) && has_header(props, X_DEATH));
@@ -149,8 +149,8 @@ void check_moved(struct world *w, const struct checkout *d)
     props_parse(&props, c->props);
     check_mark(w, d, &props);
     check_unchanged(w, d, &props);
-    if (d->entry.queue == w->work || !passes_have_moved(&props) || d->entry.task->n_failed > 0 ||
-        a->passes.follow_restore)
+    if (is_work_queue(w, d->entry.queue) || !passes_have_moved(&props) ||
+        d->entry.task->n_failed > 0 || a->passes.follow_restore)
         return;
     bool is_restored = is_back_exchange(c->exchange) && d->taker->rejects_dead_jobs;
     struct text exchange =

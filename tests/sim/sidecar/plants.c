@@ -30,6 +30,23 @@ struct forward_decision __wrap_forward_step(struct forward *state,
     return d;
 }
 
+typeof(short_marker_step) __real_short_marker_step, __wrap_short_marker_step;
+
+struct short_decision __wrap_short_marker_step(struct short_marker *m,
+                                               const struct short_facts *facts,
+                                               const struct forward_facts *forwarding,
+                                               const struct forward_decision *decision, mono_t now)
+{
+    struct short_facts f = *facts;
+    if (the_world->plant->in_short_facts != NULL)
+        the_world->plant->in_short_facts(&f);
+    struct short_decision d = __real_short_marker_step(m, &f, forwarding, decision, now);
+    if (f.has_new_count)
+        TRACE(the_world, "a count of the short queue: consumers=%u ready=%u sends=%d hindrance=%s",
+              f.consumers, f.ready, d.sends, short_hindrance_words(d.hindrance).name);
+    return d;
+}
+
 enum deadlines_place __real_deadlines_choose(const struct deadlines *d, struct deadlines_job job,
                                              mono_t now);
 enum deadlines_place __wrap_deadlines_choose(const struct deadlines *d, struct deadlines_job job,
@@ -135,6 +152,16 @@ static void never_hand_over(struct forward_facts *f)
     f->backlog.is_exposed = false;
 }
 
+static void overlook_left_jobs(struct short_facts *f)
+{
+    f->ready = 0;
+}
+
+static void overlook_other_rules(struct short_facts *f)
+{
+    f->rules_differ = false;
+}
+
 const struct plant plants[] = {
     {"0.5.0-without-a-way-back", INVARIANT_KEPT, 18, .in_work_shape = omit_the_way_back,
      .in_forward_facts = overlook_drops},
@@ -165,6 +192,9 @@ const struct plant plants[] = {
     {"0.7.0-after-an-outage", INVARIANT_FRESH, 2070003234, .in_forward_facts = never_leave},
     {"0.7.0-under-drop-head", INVARIANT_NEWEST, 2070000000, .in_forward_facts = never_leave},
     {"0.7.0-at-a-stop", INVARIANT_TIMELY, 2070003544, .in_forward_facts = never_hand_over},
+    {"leave-short-jobs", INVARIANT_EMPTY, 2110000035, .in_short_facts = overlook_left_jobs},
+    {"overlook-the-short-queues-policy", INVARIANT_SILENT, 2110000011,
+     .in_short_facts = overlook_other_rules},
     {"ack-without-confirm", INVARIANT_KEPT, 7, .ignores_refusals = true},
 };
 const size_t n_plants = ARRAY_SIZE(plants);

@@ -6,7 +6,7 @@
  * that it got when it entered the queue.
  */
 #include "io/amqp/header_names.h"
-#include "sim/sidecar/site.h"
+#include "sim/sidecar/short.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -37,15 +37,16 @@ static struct rule_set combine(struct rule_set arguments, struct rule_set policy
 struct rule_set rules_in_force(const struct world *w, const struct rabbit *q)
 {
     const struct rulebook *b = &w->site->rules;
-    return q == w->work ? b->work : combine(b->arguments, b->policies[b->current].rules);
+    return is_work_queue(w, q) ? b->work : combine(b->arguments, b->policies[b->current].rules);
 }
 
-static void enforce(const struct world *w, struct rabbit *q)
+static void enforce(struct world *w, struct rabbit *q)
 {
     struct rule_set rules = rules_in_force(w, q);
     unsigned limit = rules.delivery_limit > 0 ? rules.delivery_limit : DEFAULT_DELIVERY_LIMIT;
     q->ttl = rules.ttl;
     q->delivery_limit = q->is_quorum ? limit : 0;
+    short_follow_rules(w);
     TRACE(w, "RULES of the %s: exchange=%s ttl=%dms delivery_limit=%u",
           q == w->work ? "work queue" : "intake", rules.exchange != NULL ? rules.exchange : "none",
           (int)(q->ttl / MONO_MS), q->delivery_limit);
@@ -174,6 +175,7 @@ static void add_late_limit(struct world *w, const struct action *e)
     TRACE(w, "RULES of the intake: max_length=%u", b->late_limit.max_length);
     w->rabbit.max_length = b->late_limit.max_length;
     w->work->max_length = b->late_limit.is_for_all_queues ? b->late_limit.max_length : 0;
+    short_follow_rules(w);
     let_replicas_learn(w);
 }
 

@@ -19,7 +19,7 @@
  * - The daemons stop after a rollback without the management API, so the restore does not finish.
  */
 #include "sim/sidecar/figures/figures.h"
-#include "sim/sidecar/site.h"
+#include "sim/sidecar/short.h"
 
 #include <limits.h>
 #include <stdlib.h>
@@ -38,6 +38,7 @@
 #define FIRST_EXPIRING   2070000000u
 #define FIRST_THREATS    2090000000u /* see threats.c */
 #define FIRST_FIGURES    2100000000u /* see figures/figures.h */
+#define FIRST_SHORT      2110000000u /* see short.h */
 #define SEEDS_IN_RANGE   10000000u
 
 enum { MOST_IN_FLEET = MAX_WORKERS / 2 };
@@ -808,6 +809,9 @@ static const struct story threat = {"a threat to jobs", threats_draw};
 /* For those from FIRST_FIGURES on. */
 static const struct story for_figures = {"a pair of traits", figures_make_story};
 
+/* For those from FIRST_SHORT on. */
+static const struct story with_short_worker = {"a short worker", short_make_story};
+
 static void make_queue(struct rabbit *q, bool is_quorum)
 {
     q->is_quorum = is_quorum;
@@ -863,12 +867,15 @@ void scenario_make(struct world *w, uint64_t seed)
         story = &threat;
     if (seed - FIRST_FIGURES < SEEDS_IN_RANGE)
         story = &for_figures;
+    if (seed - FIRST_SHORT < SEEDS_IN_RANGE)
+        story = &with_short_worker;
     make_site(w);
     story->make(w);
     if (seed - FIRST_WITH_KINDS < SEEDS_IN_RANGE)
         add_kinds(w);
     complete_jobs(w);
     expiry_complete_jobs(w);
+    short_complete_jobs(w);
     rules_plan(w);
     struct site *site = w->site;
     site->lasts_until = seed % LONG_RUN_EVERY == 0 ? LONG_RUN : 0;
