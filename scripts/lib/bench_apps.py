@@ -267,6 +267,11 @@ def play(shapes: list[str], seed: int, options: argparse.Namespace) -> dict[str,
     return results
 
 
+def python_with_celery() -> str:
+    """The Python that has Celery 5.6, or else this one, which has Debian's."""
+    return subprocess.run([HERE / "conda-celery"], capture_output=True, text=True, check=False).stdout.strip() or sys.executable
+
+
 def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="scripts/bench apps", description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -290,8 +295,7 @@ def parse() -> argparse.Namespace:
             parser.error(f"--shadow is only for shapes, and '{shape}' is a backlog")
         if shape in BACKLOGS and not plan(shape, 0, options.seconds)[1]:
             parser.error(f"--seconds {options.seconds:g} leaves '{shape}' without tasks")
-    newest = subprocess.run([HERE / "conda-celery"], capture_output=True, text=True, check=False)
-    options.python = newest.stdout.strip() or sys.executable
+    options.python = python_with_celery()
     return options
 
 

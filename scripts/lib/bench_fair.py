@@ -22,7 +22,7 @@ from measure import say  # first: it finds what the tests share
 import bench_fair_celery
 import harness
 import pika
-from bench_split import Run, Worker
+from bench_split_proxy import Run, Worker
 from workers import free_address
 
 QUEUE, CELERY_ARM = "fair-bench", "fair, Celery"

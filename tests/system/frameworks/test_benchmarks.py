@@ -1,4 +1,4 @@
-"""The benchmarks `apps` and `commands` work, as does the pass of `backlog`. No test here depends on a rate."""
+"""The benchmarks `apps` and `commands` work, as do parts of `backlog` and `split`. No test here depends on a rate."""
 import collections
 import json
 import pathlib
@@ -6,6 +6,8 @@ import subprocess
 import sys
 
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[3] / folder) for folder in ("tests/lib", "scripts/lib")]
+import bench_split_loads as split  # noqa: E402
+import bench_split_tables  # noqa: E402
 import harness  # noqa: E402
 from bench_apps_shapes import BACKLOGS, plan  # noqa: E402
 from bench_apps_tables import tables, targets  # noqa: E402
@@ -90,6 +92,45 @@ def the_benchmark_of_a_pass_runs():
     figures = results["pass"]
     assert figures["moved"] and figures["moved"] <= figures["jobs"], figures
     equal([target["value"] for target in results["targets"]], [figures[name] for name in ("moved", "ratio", "peak_mib")])
+
+
+def _split_verdicts(load, control, *seeds):
+    """Each seed has the short jobs' wait and the long jobs' latency with the short worker. The control has 1 s and 10 s."""
+    def arm(wait_s, latency_s):
+        return {"short_wait_s": wait_s, "long_latency_s": latency_s}
+    results = {split.Scene(load, "pika", 4): [{"arms": {control: arm(1, 10), split.SHORT_WORKER: arm(*seed)}} for seed in seeds]}
+    return [(target["value"], target["met"]) for target in bench_split_tables.targets(results)]
+
+
+def a_short_worker_is_judged_by_the_mean_of_its_seeds():
+    equal(_split_verdicts(split.TRICKLE, split.SPLIT, (1, 10), (1.2, 11)), [(0.1, True), (1.05, True)])
+    equal(_split_verdicts(split.TRICKLE, split.SPLIT, (1.11, 10.6)), [(0.11, False), (1.06, False)])
+    equal([_split_verdicts(split.FLOOD, split.SPLIT, (wait, 20)) for wait in (0.75, 0.76)], [[(0.75, True)], [(0.76, False)]])
+    equal([_split_verdicts(split.ONE_NAME, split.SIDECAR, (wait, 20)) for wait in (0.1, 0.11)], [[(0.1, True)], [(0.11, False)]])
+
+
+def the_best_split_has_the_lowest_latency_of_those_that_keep_up():
+    def best(n_short, n_long):
+        jobs = n_short * [split.Job(0, True, 0.1, "mail", "a")] + n_long * [split.Job(0, False, 10, "export", "a")]
+        return split.best_split(split.Scene(split.FLOOD, "pika", 4), jobs)
+    equal([best(3, 4), best(400, 4), best(400, 9), best(400, 12)], [1, 3, 2, 1])
+
+
+def the_libraries_of_a_split_get_the_same_jobs():
+    for load in split.LOADS:
+        celery, pika, other_seed = (split.timetable(split.Scene(load, library, 4), seed)
+                                    for library, seed in (("celery", 1), ("pika", 1), ("pika", 2)))
+        assert celery == pika != other_seed, load
+        equal(len({job.kind for job in pika}), 1 if load == split.ONE_NAME else 2, f"the names in {load}")
+
+
+def the_benchmark_of_a_short_worker_runs():
+    """It fails by itself unless the worker takes the short role, and each job runs once."""
+    results = _bench("split", "--quick", "--only", "sidecar", "--libraries", "pika", "--loads", "trickle")
+    (scene,), n_targets = results["sidecar"], len(results["targets"])
+    arms = scene["seeds"][0]["arms"]
+    equal((tuple(arms), n_targets), (split.ARMS, 2))
+    equal(arms[split.SPLIT]["long_on_first_worker"], 0, "the long jobs in the split's queue for short ones")
 
 
 harness.main(globals())
