@@ -21,10 +21,12 @@ ends_with() { # CODE FULL EMPTY NAME COMMAND...: the exit code, which stream has
     fi
 }
 
-echo "1..5"
-ends_with 0 out err "demo [--backend sidecar|proxy] [--policy paper|sept] [--one-name] [--json] [--stay]:" scripts/demo --help
-ends_with 2 err out "demo [--backend sidecar|proxy] [--policy paper|sept] [--one-name] [--json] [--stay]:" scripts/demo --nonsense
+echo "1..7"
+ends_with 0 out err "demo [--backend sidecar|proxy] [--policy paper|sept] [--one-name] [--short-worker] [--json] [--stay]:" scripts/demo --help
+ends_with 2 err out "demo [--backend sidecar|proxy] [--policy paper|sept] [--one-name] [--short-worker] [--json] [--stay]:" scripts/demo --nonsense
 ends_with 2 err out "'--backend kafka' is not a valid argument" scripts/demo --backend kafka
+ends_with 2 err out "short-worker needs the sidecar" scripts/demo --short-worker --backend proxy
+ends_with 2 err out "short-worker needs the sidecar" scripts/demo --policy paper --short-worker
 ends_with 0 out err "rabbit-node start DIR" scripts/lab/rabbit-node --help
 ends_with 2 err out "rabbit-node start DIR" scripts/lab/rabbit-node
 exit $failed
