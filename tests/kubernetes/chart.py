@@ -60,6 +60,11 @@ def notes(example: str, values: "dict | None" = None) -> str:
                                    example=example, values=values))["text"]
 
 
+def short_worker() -> dict:
+    """The example's Deployment of a short worker, which the user applies beside the chart."""
+    return yaml.safe_load((CHART / "examples/short-worker.yaml").read_text(encoding="utf-8"))
+
+
 def pod_of(parts):
     return parts["Deployment"]["spec"]["template"]["spec"]
 

@@ -2,6 +2,7 @@
 import hashlib
 import pathlib
 import re
+import sys
 import tempfile
 
 import yaml
@@ -148,6 +149,20 @@ def keda_keeps_the_workers_running_while_harbinger_is_down():
     equal(spec()["triggers"][0]["metricType"], "AverageValue", "the only type with which the fallback works without a ready pod")
     equal(spec(fallback={"replicas": 5, "failureThreshold": 0})["fallback"], {**default, "replicas": 5, "failureThreshold": 0})
     assert "fallback" not in spec(fallback={"enabled": False})
+
+
+def the_short_worker_serves_the_examples_queue_and_is_not_scaled():
+    deployment, parts = chart.short_worker(), render(SIDECAR)
+    container, = deployment["spec"]["template"]["spec"]["containers"]
+    env = {each["name"]: each["value"] for each in container["env"] if "value" in each}
+    code = "import os; from harbinger_worker._settings import parse; s = parse(os.environ)\n"
+    code += "print(*s.work_queues, s.is_only_short)"
+    equal(run(sys.executable, "-Bc", code, env=env, cwd=harness.ROOT / "deploy/clients/python").split(),
+          [*(queue["name"] for queue in config_of(parts)["queues"]), "True"], "what the package reads")
+    assert deployment["metadata"]["name"] != parts["ScaledObject"]["spec"]["scaleTargetRef"]["name"], "KEDA scales it"
+    labels = deployment["spec"]["template"]["metadata"]["labels"].items()
+    assert deployment["spec"]["selector"]["matchLabels"].items() <= labels, deployment
+    assert not parts["Service"]["spec"]["selector"].items() <= labels, "Harbinger's Service leads to the worker"
 
 
 def values_pass_through_to_the_scaled_object_and_the_pod():

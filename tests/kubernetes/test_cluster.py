@@ -3,7 +3,7 @@ import yaml
 
 import crds
 from apiserver import Apiserver
-from chart import CHART, PROXIES, PROXY, PROXY_IN_POD, SIDECAR, container_of, harness, helm, program, render, run
+from chart import CHART, PROXIES, PROXY, PROXY_IN_POD, SIDECAR, container_of, harness, helm, program, render, run, short_worker
 
 equal = harness.equal
 KINDS = "secrets,configmaps,services,deployments,pdb,hpa,servicemonitors,prometheusrules,scaledobjects,triggerauthentications"
@@ -41,6 +41,12 @@ def the_plain_manifest_passes_strict_validation():
     namespace = _namespace("plain")
     cluster.apply(namespace, yaml.safe_load_all((harness.ROOT / "deploy/kubernetes/harbinger.yaml").read_text(encoding="utf-8")))
     equal(_kinds(namespace), COMMON, "objects")
+
+
+def the_short_workers_deployment_passes_strict_validation():
+    namespace = _namespace("short")
+    cluster.apply(namespace, [short_worker()])
+    equal(_kinds(namespace), {"Deployment"}, "objects")
 
 
 def the_server_refuses_a_misspelled_field_and_a_privileged_pod():

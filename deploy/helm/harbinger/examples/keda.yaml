@@ -1,5 +1,5 @@
 # Two replicas of the sidecar. The workers stay connected to RabbitMQ, and consume both "jobs" and "harbinger.work.jobs".
-# KEDA scales their Deployment "worker", whose pods run four jobs each, down to zero.
+# KEDA scales their Deployment "worker", whose pods run four jobs each, down to zero. short-worker.yaml adds a worker for short jobs.
 image:
   repository: registry.example/harbinger
 config:
