@@ -158,6 +158,32 @@ static void measure_registry(const struct sidecar *s, const struct work_stats *w
                                         : s->queue.wait_recorder.hides_prefetch;
 }
 
+/* These are the hindrances of core/forward/short_marker.h that show before there is a short worker, apart from shadow mode. */
+static bool allows_short_workers(const struct sidecar *s)
+{
+    const struct conf *conf = s->conf;
+    const struct queue_facts *intake = s->rules.view.intake;
+    struct short_names names;
+    return conf->mode != CONF_MODE_STATIC && conf->policy == CONF_POLICY_SEPT &&
+           conf->amqp.topology == CONF_TOPOLOGY_DECLARE && short_names_of(conf, &names) &&
+           !queue_is_bounded(intake) && !queue_is_bounded(s->rules.view.work) &&
+           intake->arguments_known && !intake->auto_delete && !intake->expires;
+}
+
+/* The count shows a change sooner than the statuses do. A short worker that runs all jobs outside shadow mode has some hindrance. */
+static void measure_short_workers(const struct sidecar *s, const struct work_stats *work,
+                                  struct wait_recorder_facts *out)
+{
+    struct worker_registry_roles roles = worker_registry_roles(s->registry);
+    uint32_t consumers = work->short_queue.depth.consumers;
+    out->n_moved_on = work->short_queue.moved;
+    out->kept_slots = consumers > 0 ? clamped(maximum(roles.is_short.slots, consumers)) : 0;
+    uint32_t slots = s->conf->mode == CONF_MODE_SHADOW ? roles.only_short.slots : out->kept_slots;
+    bool are_allowed = allows_short_workers(s) && (slots > 0 || roles.only_short.workers == 0);
+    out->short_workers = (struct gain_short_workers){
+        are_allowed, are_allowed ? slots : 0, replica_queue_stats(s->queue.replicas).peers > 0};
+}
+
 static bool is_late(const struct registered_worker *w, mono_t now)
 {
     return w->serves && w->has_status && now - w->status_at >= STATUS_LATE_AFTER;
@@ -207,6 +233,7 @@ void sidecar_measure(const struct queue *q, struct wait_recorder_facts *out, mon
         s->restoring.run != NULL || (out->sight.is_deserted && work.depth.waiting > 0);
     out->n_inherited = s->decision.pass.n_inherited;
     measure_registry(s, &work, out);
+    measure_short_workers(s, &work, out);
     out->n_dead_slots = count_dead_slots(s, &work, now);
     out->n_running = list_running_jobs(s, out->running, now);
     out->shares_time = worker_registry_shares_time(s->registry, q->wait_recorder.shares_time);

@@ -77,6 +77,7 @@ unit_tests = {
     'audience': inventory_dep,
     'worker_registry': inventory_dep,
     'gain': gain_dep,
+    'gain_short': gain_dep,
     'gain_sidecar': gain_dep,
     'gain_turns': gain_dep,
     'gain_workflows': gain_dep,

@@ -125,18 +125,12 @@ static void print_kinds(const json_t *kinds, size_t limit, bool names_queues)
         printf("and %zu more; --limit N lists them\n", json_array_size(kinds) - limit);
 }
 
-static void print_reserve(const json_t *r)
+static void print_sides(const char *title, const json_t *r)
 {
     static const char *const rows[][3] = {{"short jobs' mean latency", "short", "mean_ms"},
                                           {"short jobs' p99 latency", "short", "p99_ms"},
                                           {"long jobs' mean latency", "long", "mean_ms"},
                                           {"long jobs' longest wait", "long", "longest_wait_ms"}};
-    char title[48], below[32];
-    snprintf(title, sizeof title, "sept.reserve: %.8s", answer_text(r, "setting"));
-    if (!json_is_true(json_object_get(r, "has_effect"))) {
-        printf("\n%s makes no difference to these jobs.\n", title);
-        return;
-    }
     printf("\n%-*s %18s %16s %7s\n", NAME_WIDTH, title, "without (replayed)", "with (replayed)",
            "change");
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
@@ -148,11 +142,43 @@ static void print_reserve(const json_t *r)
         print_change(side, "without", "with", rows[i][2]);
         puts("");
     }
+    char below[32];
     cli_format_ms(answer_number(r, "short_below_ms"), below);
-    printf("Short jobs take less than %s. %s\n", below,
-           json_is_true(json_object_get(r, "configured"))
-               ? "The option is set."
-               : "The option is off; it needs late acks.");
+    printf("Short jobs take less than %s.", below);
+}
+
+static void print_option(const json_t *r, bool is_on)
+{
+    char title[48];
+    snprintf(title, sizeof title, "sept.reserve: %.8s", answer_text(r, "setting"));
+    if (!json_is_true(json_object_get(r, "has_effect"))) {
+        printf("\n%s makes no difference to these jobs.\n", title);
+        return;
+    }
+    print_sides(title, r);
+    puts(is_on ? " The option is set." : " The option is off; it needs late acks.");
+}
+
+static void print_short_workers(const json_t *r, bool is_on)
+{
+    char title[48];
+    double slots = answer_number(r, "slots");
+    if (!is_on && !json_is_true(json_object_get(r, "helps")))
+        return;
+    snprintf(title, sizeof title, "%.0f slot%s for short jobs", slots, slots > 1 ? "s" : "");
+    print_sides(title, r);
+    puts(is_on ? " The short workers are there."
+               : " To get this, replace one slot by a worker\n"
+                 "with one slot and HARBINGER_WORKER_ONLY=short.");
+}
+
+static void print_reserve(const json_t *r)
+{
+    bool is_on = json_is_true(json_object_get(r, "configured"));
+    if (strcmp(answer_text(r, "setting"), "short") == 0)
+        print_short_workers(r, is_on);
+    else
+        print_option(r, is_on);
 }
 
 static void print_sample(const json_t *q)

@@ -63,7 +63,8 @@ static bool follows_pause(const struct timeline_job *first, const struct timelin
                           enum gain_order order, mono_t rest)
 {
     mono_t began_at = first->started_at[order];
-    return first->kind == second->kind && first->rank == second->rank && began_at != MONO_NEVER &&
+    return first->kind == second->kind && first->rank == second->rank &&
+           first->is_in_short_queue == second->is_in_short_queue && began_at != MONO_NEVER &&
            second->arrived_at < began_at &&
            second->started_at[order] - began_at - first->duration - 2 * rest >
                mono_max(SLOTS_LEAST_PAUSE, first->duration);
@@ -151,7 +152,8 @@ static bool has_queued(const struct arrivals *a, size_t i)
     return a->n_found[i] >= a->n_workers && j->n_senders == 0 && j->is_compared;
 }
 
-/* By chance, a fifth of the arrivals are near an end. A report can be on either side of the arrival that its job has caused. */
+/* By chance, a fifth of the arrivals are near an end. A report can be on either side of the arrival that its job has caused.
+ * A job of the short queue is often the next one to end, which is no sign. */
 static bool follow_ends(const struct arrivals *a)
 {
     struct signs near = {0};
@@ -161,7 +163,9 @@ static bool follow_ends(const struct arrivals *a)
         if (!has_queued(a, i) || n_ended == 0 || a->ends[n_ended] == MONO_NEVER)
             continue;
         mono_t before = a->ends[n_ended - 1], after = a->ends[n_ended];
-        mono_t distance = mono_min(j->arrived_at - before, after - j->arrived_at);
+        bool ends_next = j->is_in_short_queue && after == timeline_end(j, a->timeline->measured);
+        mono_t distance =
+            mono_min(j->arrived_at - before, ends_next ? MONO_NEVER : after - j->arrived_at);
         note_sign(&near, a->n_found[i],
                   (double)distance < NEAR_END * (double)(after - before) && !is_periodic(j) &&
                       distance < j->arrived_at - j[-1].arrived_at);
@@ -235,7 +239,14 @@ static bool have_just_levelled(const struct arrivals *a)
     return most_same >= AT_ONE_LEVEL && 2 * n_periodic < LATEST;
 }
 
-static int find_waiting_callers(const struct timeline *t, unsigned n_workers, bool *out)
+static bool show_any_sign(const struct arrivals *a)
+{
+    return keep_the_size(a) || follow_ends(a) || replace_ended_jobs(a) || stay_level(a) ||
+           have_just_levelled(a);
+}
+
+static int study_arrivals(const struct timeline *t, unsigned n_workers,
+                          bool (*show)(const struct arrivals *a), bool *out)
 {
     struct arrivals a = {t, n_workers, calloc(t->n, sizeof *a.ends),
                          calloc(t->n, sizeof *a.n_found), 0};
@@ -250,12 +261,26 @@ static int find_waiting_callers(const struct timeline *t, unsigned n_workers, bo
             a.n_found[i] = i - n_ended;
             a.largest = maximum(a.largest, a.n_found[i]);
         }
-        *out = keep_the_size(&a) || follow_ends(&a) || replace_ended_jobs(&a) || stay_level(&a) ||
-               have_just_levelled(&a);
+        *out = show(&a);
     }
     free(a.ends);
     free(a.n_found);
     return has_memory ? 0 : ERR_NOMEM;
+}
+
+/* The short queue's jobs come and go while the backlog stays level, so only their times of arrival can show callers. */
+static int find_waiting_callers(const struct replay_input *in, bool *out)
+{
+    if (!in->has_kept_slots)
+        return study_arrivals(in->timeline, in->pool.usual, show_any_sign, out);
+    struct timeline part;
+    int r = timeline_of_work_queue(&part, in->timeline);
+    if (r == 0)
+        r = study_arrivals(in->timeline, in->pool.usual, follow_ends, out);
+    if (r == 0 && !*out && part.n > 0)
+        r = study_arrivals(&part, in->pool.usual, show_any_sign, out);
+    timeline_fini(&part);
+    return r;
 }
 
 /* ---- all of them ---- */
@@ -271,14 +296,17 @@ static bool has_unseen_work(const struct replay_input *in, const struct gain_opt
 
 /* The record lacks the jobs that unfinished workflows have yet to send, and the other order may have run those already. */
 static enum gain_doubt first_doubt(const struct replay_input *in, const struct gain_options *o,
-                                   size_t n_jobs, bool callers_wait)
+                                   const struct gain *g, bool callers_wait)
 {
+    size_t n_jobs = g->n_jobs;
     if (many_expire(in->timeline, n_jobs))
         return GAIN_EXPIRING;
     if (misses_backlog(in->timeline, o->n_unrecorded, n_jobs))
         return GAIN_MISSED_BACKLOG;
     if (doubt_is_many(in->timeline->n_guessed, n_jobs))
         return GAIN_DURATIONS_UNSEEN;
+    if (g->doubt != GAIN_NO_DOUBT)
+        return g->doubt;
     if (seems_rate_limited(in->timeline, in->slots.rest))
         return GAIN_RATE_LIMITED;
     if (has_unseen_work(in, o))
@@ -293,7 +321,7 @@ static enum gain_doubt first_doubt(const struct replay_input *in, const struct g
 int doubt_find(const struct replay_input *in, const struct gain_options *o, struct gain *g)
 {
     bool callers_wait;
-    if (find_waiting_callers(in->timeline, in->pool.usual, &callers_wait) < 0)
+    if (find_waiting_callers(in, &callers_wait) < 0)
         return ERR_NOMEM;
     /* Other jobs can come between two neighbours of one kind: those of another queue, of another value of the kind's field, or of
      * a quorum queue's other priority. A pause in which such a job has started is no sign of a limit. */
@@ -301,7 +329,7 @@ int doubt_find(const struct replay_input *in, const struct gain_options *o, stru
                                               (g->n_split > 0 || o->high_per_normal > 0));
     if (is_interleaved)
         timeline_sort_by_start(in->timeline);
-    g->doubt = first_doubt(in, o, g->n_jobs, callers_wait);
+    g->doubt = first_doubt(in, o, g, callers_wait);
     if (is_interleaved)
         timeline_sort_by_arrival(in->timeline);
     return 0;

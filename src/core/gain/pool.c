@@ -308,7 +308,8 @@ static mono_t usual_handover(const struct study *s)
     return n > 0 ? times[n / 2] : MONO_NEVER;
 }
 
-/* Where few jobs have queued, a single worker that was missing for a while would pass for a long gap after every job. */
+/* Where few jobs have queued, a single worker that was missing for a while would pass for a long gap after every job. So would
+ * a small error among long jobs, which matters once the short queue's jobs get that gap too. */
 static void limit_gap(struct pool *p, const struct study *s)
 {
     mono_t handover = usual_handover(s);
@@ -403,7 +404,7 @@ int pool_infer(struct pool *p, const struct timeline *t, const struct slot_histo
         s.in_period = times + N_STEPS * room;
         s.in_all = s.in_period + room;
         infer(p, &s, t, slot_history);
-        if (is_sidecar && s.n_starts < LEAST_STARTS && rest == 0)
+        if (is_sidecar && (s.n_starts < LEAST_STARTS || t->is_part) && rest == 0)
             limit_gap(p, &s);
         if (t->measured == GAIN_HARBINGER)
             add_idle_time(p, slot_history, &s);

@@ -4,6 +4,7 @@
 #include "base/num.h"
 #include "base/rng.h"
 #include "core/broker/owner.h"
+#include "core/gain/short_slots.h"
 #include "core/gain/turns.h"
 #include "core/pipeline/credit.h"
 #include "core/pipeline/scheduler.h"
@@ -11,6 +12,7 @@
 #include "core/predict/hindsight.h"
 #include "core/predict/snapshot.h"
 
+#include <limits.h>
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -29,6 +31,7 @@ struct gain_attempt {
     struct gain_attempt *next_held;
     size_t delivery;     /* counts the jobs that the workers have prefetched */
     bool waits, is_high; /* in a work queue with two priorities */
+    bool is_short;       /* a short worker runs it */
 };
 
 /* One for each job of the timeline, until it has arrived. */
@@ -62,7 +65,10 @@ struct replay {
     const struct gain_options *options;
     enum gain_order order;
     int reserve;
-    bool has_withheld, keeps_deadlines;
+    struct short_slots shorts;
+    uint8_t short_rank; /* above that of every job */
+    struct replay_reserve seen;
+    bool keeps_deadlines;
     bool has_one_line; /* the workers start the jobs of all queues in the order of their delivery */
     struct pipeline_rules rules;
     struct gain_line lines[WAITS_MOST_QUEUES];
@@ -74,8 +80,8 @@ struct replay {
     struct gain_arrival *arrivals;
     uint32_t *arrived; /* indexes into the timeline */
     struct heap coming, busy;
-    unsigned n_busy;
-    double owed; /* worker time that jobs have taken beyond the pool's */
+    unsigned n_busy, n_slow; /* without the short workers */
+    double owed;             /* worker time that jobs have taken beyond the pool's */
     size_t n_arrived, n_started, n_held, n_prefetched;
 };
 
@@ -242,6 +248,25 @@ static void follow_deadlines(struct gain_line *l, unsigned workers, mono_t now)
         deadlines_drained(&l->deadlines, 0, now);
 }
 
+static struct short_slots_others others_of(const struct replay *r)
+{
+    return (struct short_slots_others){r->n_busy, r->n_slow, r->lines->n_waiting - r->n_held};
+}
+
+/* The job passes through the broker, so that the pipeline counts it and learns from it. Its rank gets it out again at once. */
+static int arrive_in_short_queue(struct replay *r, struct scheduler_message m, mono_t now)
+{
+    m.rank = r->short_rank;
+    if (scheduler_submit(r->lines->scheduler, &m, now) != HB_BROKER_OK)
+        return ERR_NOMEM;
+    struct gain_attempt *a = pull(r, r->lines, now);
+    if (a == NULL)
+        return ERR_NOMEM;
+    a->is_short = true;
+    short_slots_add(&r->shorts, (uint32_t)(a - r->attempts));
+    return 0;
+}
+
 static int arrive(struct replay *r, mono_t now)
 {
     struct gain_arrival *next = (struct gain_arrival *)r->coming.top;
@@ -258,7 +283,10 @@ static int arrive(struct replay *r, mono_t now)
     struct gain_line *l = line_of(r, j);
     if (r->keeps_deadlines)
         follow_deadlines(l, r->pool->usual, now);
-    struct scheduler_message m = {.job = &job, .owner = j, .rank = rank_of(r, j, &job, now)};
+    struct scheduler_message m = {.job = &job, .owner = j};
+    if (short_slots_want(&r->shorts, &job, others_of(r), &l->deadlines, now))
+        return arrive_in_short_queue(r, m, now);
+    m.rank = rank_of(r, j, &job, now);
     l->n_waiting++;
     l->backlog += j->duration;
     l->used = mono_max(l->used, r->used);
@@ -301,8 +329,13 @@ static void end(struct replay *r, mono_t now)
     struct hb_settlement s = {
         .id = a->id, .token = a->token, .duration_ms = mono_to_ms(j->duration)};
     heap_remove(&r->busy, &a->node, is_free_before);
-    r->n_busy--;
-    line_of(r, j)->n_running--;
+    if (a->is_short) {
+        short_slots_end(&r->shorts);
+    } else {
+        r->n_busy--;
+        r->n_slow -= j->duration >= SHORT_SLOTS_SLOW;
+        line_of(r, j)->n_running--;
+    }
     (void)hb_broker_ack(scheduler_broker(line_of(r, j)->scheduler), &s, now);
 }
 
@@ -418,6 +451,30 @@ static mono_t slot_time_of(struct replay *r, const struct timeline_job *j)
     return j->duration + (mono_t)(off * (double)j->duration) + r->pool->gap;
 }
 
+static void run(struct replay *r, struct gain_attempt *a, mono_t now)
+{
+    struct timeline_job *j = &r->timeline->jobs[a - r->attempts];
+    j->started_at[r->order] = now;
+    send_successors(r, j, now);
+    a->free_at = now + slot_time_of(r, j);
+    heap_add(&r->busy, &a->node, is_free_before);
+    r->n_started++;
+}
+
+static bool has_work(const struct replay *r)
+{
+    return r->n_started + r->shorts.n_waiting < r->n_arrived;
+}
+
+/* Call it when the other workers have taken their jobs. */
+static void start_short_jobs(struct replay *r, mono_t now)
+{
+    for (uint32_t number; short_slots_start(&r->shorts, &number);)
+        run(r, &r->attempts[number], now);
+    if (r->shorts.n_busy < r->shorts.n_kept && has_work(r))
+        r->seen = (struct replay_reserve){true, short_slots_below_ms(&r->shorts)};
+}
+
 /* Returns false if the reserve keeps the worker idle. */
 static bool start(struct replay *r, unsigned workers, mono_t now)
 {
@@ -427,17 +484,14 @@ static bool start(struct replay *r, unsigned workers, mono_t now)
     struct gain_attempt *a = l->n_held > 0 ? take_held(r, l) : deliver(r, l, now);
     if (a == NULL)
         return false;
-    struct timeline_job *j = &r->timeline->jobs[a - r->attempts];
-    j->started_at[r->order] = now;
-    send_successors(r, j, now);
+    const struct timeline_job *j = &r->timeline->jobs[a - r->attempts];
     if (!r->has_one_line)
         use_turn(r, l, takes_turns(r) ? 1 : j->duration + surcharge(r, l));
     take_from(r, l, j->duration);
-    a->free_at = now + slot_time_of(r, j);
-    heap_add(&r->busy, &a->node, is_free_before);
+    run(r, a, now);
     r->n_busy++;
+    r->n_slow += j->duration >= SHORT_SLOTS_SLOW;
     l->n_running++;
-    r->n_started++;
     return true;
 }
 
@@ -464,21 +518,23 @@ static int step(struct replay *r, mono_t *now)
     scheduler_set_reserve(first, r->reserve, r->n_lines == 1 ? workers : 0);
     while (next_end(r) <= *now)
         end(r, *now);
+    workers = short_slots_divide(&r->shorts, workers, others_of(r), *now);
     while (result == 0 && next_arrival(r) <= *now && (result = arrive(r, *now)) == 0)
         fill_prefetch(r, workers, *now);
     for (size_t i = 0; i < r->n_lines; i++)
         (void)hb_broker_tick(scheduler_broker(r->lines[i].scheduler), *now);
     if (result == 0 && r->has_one_line)
         fill_prefetch(r, workers, *now);
-    while (result == 0 && r->owed <= 0 && r->n_busy < workers && r->n_started < r->n_arrived) {
+    while (result == 0 && r->owed <= 0 && r->n_busy < workers && has_work(r)) {
         if (start(r, workers, *now))
             continue;
         if (broker_reserve(scheduler_broker(first), *now).kept == 0)
             return ERR_NOMEM;
-        r->has_withheld = true;
+        r->seen.has_withheld = true;
         until = mono_min(until, hb_broker_tick(scheduler_broker(first), *now));
         break;
     }
+    start_short_jobs(r, *now);
     if (result == 0)
         fill_prefetch(r, workers, *now);
     until = mono_min(until, mono_min(next_arrival(r), next_end(r)));
@@ -525,6 +581,17 @@ static int make_line(struct replay *r, struct gain_line *l, const struct buf *sn
     return l->scheduler != NULL ? 0 : err.code;
 }
 
+static int make_short_slots(struct replay *r)
+{
+    const struct timeline *t = r->timeline;
+    int n = r->options->is_sidecar && r->n_lines == 1 ? replay_reserve_of(r->options, r->order) : 0;
+    if (n <= 0)
+        return 0;
+    for (const struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++)
+        r->short_rank = (uint8_t)minimum(maximum(r->short_rank, j->rank + 1U), UINT8_MAX);
+    return short_slots_init(&r->shorts, r->lines->pipeline, (unsigned)n, t->n);
+}
+
 static int make_parts(struct replay *r, const struct gain_options *o)
 {
     r->rules = (struct pipeline_rules){
@@ -554,7 +621,7 @@ static int make_parts(struct replay *r, const struct gain_options *o)
         if (result < 0)
             return result;
     }
-    return 0;
+    return make_short_slots(r);
 }
 
 static void teach(struct replay *r, const struct timeline_job *j)
@@ -595,9 +662,22 @@ static int teach_frequent_kinds(struct replay *r)
 
 int replay_reserve_of(const struct gain_options *o, enum gain_order order)
 {
-    if (order == GAIN_RESERVED && o->reserve == 0)
-        return SCHEDULER_RESERVE_AUTO;
-    return order == GAIN_RESERVED || order == GAIN_HARBINGER ? o->reserve : 0;
+    int setting = o->is_sidecar ? (int)minimum(o->short_workers.slots, INT_MAX) : o->reserve;
+    if (order == GAIN_RESERVED && setting == 0)
+        return o->is_sidecar ? 1 : SCHEDULER_RESERVE_AUTO;
+    return order == GAIN_RESERVED || order == GAIN_HARBINGER ? setting : 0;
+}
+
+static struct replay_reserve reserve_seen_by(const struct replay *r)
+{
+    struct replay_reserve seen = r->seen;
+    if (!r->options->is_sidecar)
+        seen.short_below_ms =
+            broker_reserve(scheduler_broker(r->lines->scheduler), 0).short_below_ms;
+    else if (!seen.has_withheld)
+        seen.short_below_ms = short_slots_below_ms(&r->shorts);
+    seen.has_met_deadline = r->shorts.has_met_deadline;
+    return seen;
 }
 
 int replay_in_order(const struct replay_input *in, const struct gain_options *o,
@@ -611,19 +691,19 @@ int replay_in_order(const struct replay_input *in, const struct gain_options *o,
                        .options = o,
                        .order = order,
                        .luck = {o->draw},
-                       .reserve = replay_reserve_of(o, order)};
+                       .reserve = o->is_sidecar ? 0 : replay_reserve_of(o, order)};
     int result = make_parts(&r, o);
     if (result == 0 && order != GAIN_FIFO)
         result = teach_frequent_kinds(&r);
     for (mono_t now = next_arrival(&r); result == 0 && r.n_started < t->n && now < t->horizon;)
         result = step(&r, &now);
     if (result == 0)
-        *out = (struct replay_reserve){
-            r.has_withheld, broker_reserve(scheduler_broker(r.lines->scheduler), 0).short_below_ms};
+        *out = reserve_seen_by(&r);
     for (size_t i = 0; i < r.n_lines; i++) {
         scheduler_free(r.lines[i].scheduler);
         pipeline_free(r.lines[i].pipeline);
     }
+    short_slots_fini(&r.shorts);
     free(r.attempts);
     free(r.arrivals);
     free(r.arrived);

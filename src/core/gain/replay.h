@@ -30,19 +30,22 @@ struct replay_input {
     struct slots slots;
     struct pool pool;
     struct workflows workflows;
+    bool has_kept_slots; /* short workers have, in the measured order */
 };
 
 /* What a replay has seen of the reserve. */
 struct replay_reserve {
-    bool has_withheld;     /* it has kept a job from a free worker */
-    double short_below_ms; /* at the end */
+    bool has_withheld; /* it has kept a job from a free worker */
+    double
+        short_below_ms; /* at the end; with short workers, when they last kept a job from a slot */
+    bool has_met_deadline; /* see short_slots.h */
 };
 
 /* Sets the jobs' arrivals and starts in this order. Returns 0, ERR_NOMEM or ERR_INVALID. */
 int replay_in_order(const struct replay_input *in, const struct gain_options *o,
                     enum gain_order order, struct replay_reserve *out) MUST_CHECK;
 
-/* The setting of the reserve in this order. */
+/* The setting of the reserve in this order. With the sidecar, it is the short workers' slots. */
 int replay_reserve_of(const struct gain_options *o, enum gain_order order);
 
 #endif

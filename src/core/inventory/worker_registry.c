@@ -119,7 +119,7 @@ double worker_registry_held_per_slot(const struct worker_registry *c, double pre
     uint64_t held = 0, slots = 0;
     for (size_t i = 0; i < c->n; i++) {
         const struct worker_counts *told = &c->v[i]->counts;
-        if (!c->v[i]->serves)
+        if (!c->v[i]->serves || told->is_short)
             continue;
         slots += maximum(told->slots, 1);
         if (told->has_prefetch && told->slots > 0)

@@ -80,7 +80,8 @@ bool worker_registry_is_celery(const struct worker_registry *c, bool previous);
 /* Whether all of them give their queues equal time, and not equal turns. A registry without workers keeps `previous`. */
 bool worker_registry_shares_time(const struct worker_registry *c, bool previous);
 /* The jobs that can wait inside the workers, divided by all their slots. A worker that does not tell its prefetch and its slots is taken
- * to hold none. A registry without workers keeps `previous`. */
+ * to hold none. One that consumes the short queue is left out, because no job overtakes another there anyway. A registry without workers
+ * keeps `previous`. */
 double worker_registry_held_per_slot(const struct worker_registry *c, double previous);
 
 /* ---- counting ---- */

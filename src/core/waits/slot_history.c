@@ -19,6 +19,8 @@ static double cost_of_joining(const struct slot_history *s, size_t i, mono_t now
     double larger_for =
         (double)(a->slots > b->slots ? b->begins_at - a->begins_at : ends_at - b->begins_at);
     double lost = fabs((double)a->slots - (double)b->slots) * larger_for;
+    lost += fabs((double)a->kept - (double)b->kept) *
+            (double)mono_min(b->begins_at - a->begins_at, ends_at - b->begins_at);
     return ((double)(ends_at - a->begins_at) + SLOT_WEIGHT * lost) /
            (double)(now - a->begins_at + 1);
 }
@@ -35,8 +37,16 @@ static void join_cheapest_pair(struct slot_history *s, mono_t now)
     a->idle =
         (float)(((double)a->idle * first + (double)b->idle * second) / fmax(first + second, 1));
     a->slots = a->slots < b->slots ? a->slots : b->slots;
+    a->kept = first > second ? a->kept : b->kept;
     s->n--;
     memmove(b, b + 1, (s->n - at - 1) * sizeof *b);
+}
+
+static void append(struct slot_history *s, struct shift next)
+{
+    if (s->n == SLOT_HISTORY_SHIFTS)
+        join_cheapest_pair(s, next.begins_at);
+    s->shifts[s->n++] = next;
 }
 
 void slot_history_note(struct slot_history *s, uint32_t slots, uint32_t idle, mono_t now)
@@ -44,9 +54,16 @@ void slot_history_note(struct slot_history *s, uint32_t slots, uint32_t idle, mo
     const struct shift *last = s->n > 0 ? &s->shifts[s->n - 1] : NULL;
     if (last != NULL && last->slots == slots && fabsf(last->idle - (float)idle) < 0.5F)
         return;
-    if (s->n == SLOT_HISTORY_SHIFTS)
-        join_cheapest_pair(s, now);
-    s->shifts[s->n++] = (struct shift){now, slots, (float)idle};
+    append(s, (struct shift){now, slots, last != NULL ? last->kept : 0, (float)idle});
+}
+
+void slot_history_note_kept(struct slot_history *s, uint32_t kept, mono_t now)
+{
+    struct shift last = s->n > 0 ? s->shifts[s->n - 1] : (struct shift){0};
+    if (last.kept == kept)
+        return;
+    s->n -= s->n > 0 && last.begins_at == now;
+    append(s, (struct shift){now, last.slots, kept, last.idle});
 }
 
 uint32_t slot_history_slots(const struct slot_history *s, mono_t from, mono_t to)
@@ -56,6 +73,25 @@ uint32_t slot_history_slots(const struct slot_history *s, mono_t from, mono_t to
         if (end_of(s, i) > from && s->shifts[i].slots < least)
             least = s->shifts[i].slots;
     return least;
+}
+
+uint32_t slot_history_kept(const struct slot_history *s, mono_t from, mono_t to)
+{
+    uint32_t most = 0;
+    for (size_t i = 0; i < s->n && (i == 0 || s->shifts[i].begins_at <= to); i++)
+        if (end_of(s, i) > from && s->shifts[i].kept > most)
+            most = s->shifts[i].kept;
+    return most;
+}
+
+struct slot_history slot_history_without_kept(const struct slot_history *s)
+{
+    struct slot_history others = *s;
+    for (struct shift *h = others.shifts; h < others.shifts + others.n; h++) {
+        h->slots = h->slots > h->kept ? h->slots - h->kept : 0;
+        h->kept = 0;
+    }
+    return others;
 }
 
 double slot_history_idle(const struct slot_history *s, mono_t from, mono_t to)

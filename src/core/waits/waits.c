@@ -257,6 +257,7 @@ void waits_arrived(struct waits *w, const struct waits_arrival *a, mono_t now)
         .due_in_ms = a->due_in_ms,
         .life_ms = a->life_ms,
         .is_passed = a->is_passed,
+        .is_in_short_queue = a->is_in_short_queue,
         .is_missed = w->last <= w->last_missed || w->sight >= SIGHT_BLIND,
         .is_delayed = w->is_delaying,
         .is_sent_by_root = a->is_sent_by_root,
@@ -515,6 +516,18 @@ void waits_lose_slots(struct waits *w, uint32_t n)
     w->is_delaying = true;
 }
 
+void waits_moved_on(struct waits *w, mono_t since)
+{
+    for (uint64_t job = w->first; job <= w->last; job++) {
+        struct recorded_job *j = job_at(w, job);
+        if (!j->is_in_short_queue || j->ended_at < since || j->state == RECORDED_DROPPED)
+            continue;
+        j->is_missed = true;
+        j->is_in_short_queue = is_told_running(w, job);
+    }
+    w->version++;
+}
+
 void waits_set_running(struct waits *w, const struct waits_running *jobs, size_t n)
 {
     uint32_t n_earlier = 0;
@@ -536,6 +549,12 @@ void waits_staffed(struct waits *w, uint32_t slots, uint32_t idle, mono_t now)
 {
     if (w->tables != NULL)
         slot_history_note(&w->tables->slot_history, slots, idle, now);
+}
+
+void waits_keep_slots(struct waits *w, uint32_t kept, mono_t now)
+{
+    if (w->tables != NULL)
+        slot_history_note_kept(&w->tables->slot_history, kept, now);
 }
 
 /*

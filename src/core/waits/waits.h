@@ -54,15 +54,16 @@ struct waits_arrival {
     struct hb_key key;
     mono_t at; /* in the past if the job has waited in a spill queue */
     unsigned level;
-    uint16_t tenant;      /* a hash of its name; only a forecast needs it */
-    uint8_t tier;         /* within a rank, higher tiers go first (core/pipeline/tiers.h) */
-    uint8_t rank;         /* its producer's priority; higher ranks go first in any order */
-    float due_in_ms;      /* after `at`, if it is scheduled */
-    float life_ms;        /* it expires if it waits for longer; 0 if it cannot */
-    bool is_scheduled;    /* it is meant to run later, so its time until then is no wait */
-    bool is_passed;       /* RabbitMQ has served it, in its own order */
-    bool continues_loop;  /* see core/pipeline/loops.h */
-    bool is_sent_by_root; /* no task has sent its parent */
+    uint16_t tenant;        /* a hash of its name; only a forecast needs it */
+    uint8_t tier;           /* within a rank, higher tiers go first (core/pipeline/tiers.h) */
+    uint8_t rank;           /* its producer's priority; higher ranks go first in any order */
+    float due_in_ms;        /* after `at`, if it is scheduled */
+    float life_ms;          /* it expires if it waits for longer; 0 if it cannot */
+    bool is_scheduled;      /* it is meant to run later, so its time until then is no wait */
+    bool is_passed;         /* RabbitMQ has served it, in its own order */
+    bool continues_loop;    /* see core/pipeline/loops.h */
+    bool is_in_short_queue; /* see core/pipeline/short_jobs.h */
+    bool is_sent_by_root;   /* no task has sent its parent */
     struct lineage lineage;
 };
 
@@ -110,6 +111,10 @@ bool waits_follow(struct waits *w, struct waits_sight sight);
  * before the backlog is gone, are *delayed*. */
 void waits_lose_slots(struct waits *w, uint32_t n);
 
+/* Jobs have been moved on from the short queue since that time, because its worker has stalled or gone. Nothing tells which, or when
+ * FIFO would have served them. So all that may have been there are *missed* (waits_follow). */
+void waits_moved_on(struct waits *w, mono_t since);
+
 struct waits_running {
     uint64_t job; /* 0 if an earlier daemon has forwarded it */
     mono_t since;
@@ -121,6 +126,8 @@ void waits_set_running(struct waits *w, const struct waits_running *jobs, size_t
 
 /* Call it once a second. See slot_history.h. */
 void waits_staffed(struct waits *w, uint32_t slots, uint32_t idle, mono_t now);
+/* Call it right afterwards, with the slots that short workers keep. */
+void waits_keep_slots(struct waits *w, uint32_t kept, mono_t now);
 
 /* While jobs are passed, they arrive only when a worker gets them. Call it with each count of those that wait in RabbitMQ,
  * at least once a second. It then takes the place of `n_upstream`. */
@@ -193,7 +200,7 @@ struct recorded_job {
     unsigned state : 2; /* enum recorded_state */
     unsigned queue : 8; /* in a record of several queues: below its n_queues */
     bool is_scheduled : 1, is_passed : 1, is_sent_by_root : 1, continues_loop : 1;
-    bool has_expired : 1;
+    bool has_expired : 1, is_in_short_queue : 1;
     bool is_counted : 1; /* it is in the histograms */
     bool is_missed : 1;  /* see waits_follow */
     bool is_delayed : 1; /* see waits_lose_slots */

@@ -71,16 +71,21 @@ static json_t *side_json(const struct gain_side *s)
                      s->n_jobs > 0 ? figures_json(&s->with) : json_null());
 }
 
-static json_t *reserve_json(const struct gain_reserve *r)
+static json_t *reserve_json(const struct gain *g)
 {
+    const struct gain_reserve *r = &g->reserve;
     char setting[16] = "auto";
     if (!r->is_possible)
         return json_null();
     if (r->setting > 0)
         snprintf(setting, sizeof setting, "%d", r->setting);
-    return json_pack("{s:s, s:b, s:b, s:o, s:o, s:o}", "setting", setting, "configured", r->is_on,
-                     "has_effect", r->has_withheld, "short_below_ms", ms_json(r->short_below_ms),
-                     "short", side_json(&r->short_jobs), "long", side_json(&r->long_jobs));
+    return json_pack("{s:s, s:s, s:o?, s:b, s:b, s:b, s:o, s:o, s:o}", "name",
+                     g->is_sidecar ? "HARBINGER_WORKER_ONLY" : "sept.reserve", "setting",
+                     g->is_sidecar ? "short" : setting, "slots",
+                     r->setting > 0 ? json_integer(r->setting) : NULL, "configured", r->is_on,
+                     "helps", gain_reserve_helps(r), "has_effect", r->has_withheld,
+                     "short_below_ms", ms_json(r->short_below_ms), "short",
+                     side_json(&r->short_jobs), "long", side_json(&r->long_jobs));
 }
 
 static json_t *latencies_json(const struct gain_figures *f)
@@ -162,7 +167,7 @@ static json_t *queue_json(const struct daemon *d, struct member *m, mono_t max_a
         has_figures ? figures_json(&g->by[GAIN_HARBINGER]) : json_null(), "kinds",
         has_figures ? kinds_json(d, m->conf.vhost, g) : json_array(), "verdict",
         sentence_json(wait_recorder, &work), "idle_share", round(g->idle_share * 1000) / 1000,
-        "reserve", has_figures ? reserve_json(&g->reserve) : json_null(), "compared_queues",
+        "reserve", has_figures ? reserve_json(g) : json_null(), "compared_queues",
         (json_int_t)maximum(g->n_queues, 1), "workflows",
         has_figures ? workflows_json(&g->workflows) : json_null(), "notes",
         notes_json(has_compared ? g : NULL, &work), "held_per_slot",

@@ -20,8 +20,10 @@
  *   upper_bound          whether each true cut is at most the figure; the notes say why
  *   idle_share           the share of the workers' time that was spent idle while jobs waited
  *   held_per_slot        the jobs that the replay lets wait in the workers' prefetch, for each slot; 0 with the proxy
- *   reserve              null, or setting, configured, has_effect, short_below_ms, short and long; the last two have jobs,
- *                        without and with
+ *   reserve              null, or what the slots that are kept for short jobs do or would do. `name` is the proxy's option or the
+ *                        variable of the sidecar's short workers, and `setting` its value. It also has slots (null for auto),
+ *                        configured, has_effect, helps, short_below_ms, short and long. The last two have jobs, without and with.
+ *                        `helps` says that the short jobs gain noticeably.
  *   age_ms, pending      the comparison's age, and whether a newer one is under way
  *
  * /waits has step_s, short_up_to_ms and points. Each point has `at` in Unix seconds, the step's largest `backlog`, and `short`

@@ -63,6 +63,7 @@ static void on_arrived(void *ctx, struct job_listener_id id, const struct job *j
         .tier = decision->fair.tier,
         .rank = queue_priority_rank(m->priorities, job->has_priority ? job->priority : -1),
         .is_passed = decision->is_passed,
+        .is_in_short_queue = decision->place == SHORT_IN_SHORT_QUEUE,
         .continues_loop = decision->step.continues,
     };
     read_eta(job, &a);
@@ -172,13 +173,14 @@ static double held_per_slot_of(const struct wait_recorder *m)
     return most;
 }
 
-/* A new prefetch changes the comparison of the same jobs. */
+/* A new prefetch or a new short worker changes the comparison of the same jobs. */
 static uint64_t version_of(const struct wait_recorder *m)
 {
     const struct wait_recorder *fleet[WAITS_MOST_QUEUES];
-    double held = held_per_slot_of(m);
+    double workers[] = {held_per_slot_of(m), m->short_workers.slots, m->short_workers.are_allowed,
+                        m->short_workers.are_shared};
     uint64_t version =
-        hash_bytes(&(struct hash_seed){m->fleet, m->hides_prefetch}, &held, sizeof held);
+        hash_bytes(&(struct hash_seed){m->fleet, m->hides_prefetch}, workers, sizeof workers);
     for (size_t i = list_fleet(m, fleet); i-- > 0;)
         version += waits_version(fleet[i]->waits);
     return version;
@@ -191,6 +193,7 @@ static int describe(void *ctx, struct waits_record *record, struct gain_options 
         .measured = wait_recorder_measured(m),
         .reserve = m->conf->sept.reserve == CONF_RESERVE_AUTO ? SCHEDULER_RESERVE_AUTO
                                                               : m->conf->sept.reserve,
+        .short_workers = m->short_workers,
         .is_bypassed = m->is_bypassed,
         .has_tiers = m->has_tiers,
         .shares_time = m->shares_time,
@@ -260,6 +263,10 @@ static void follow_gaps(struct wait_recorder *m, const struct wait_recorder_fact
         m->exposed_at = now;
     if (facts->is_shared)
         m->shared_at = now;
+    if (facts->n_moved_on > m->n_moved_on)
+        waits_moved_on(m->waits, m->ticked_at);
+    m->n_moved_on = facts->n_moved_on;
+    m->ticked_at = now;
 }
 
 void wait_recorder_tick(struct wait_recorder *m, const struct wait_recorder_facts *facts,
@@ -276,6 +283,7 @@ void wait_recorder_tick(struct wait_recorder *m, const struct wait_recorder_fact
     m->held_per_slot = facts->held_per_slot;
     m->may_own_slots = facts->may_own_slots;
     m->has_pools = facts->has_pools;
+    m->short_workers = facts->short_workers;
     m->hides_prefetch = facts->hides_prefetch;
     m->is_fifo = facts->is_fifo;
     m->has_two_priorities = facts->has_two_priorities;
@@ -285,6 +293,7 @@ void wait_recorder_tick(struct wait_recorder *m, const struct wait_recorder_fact
     waits_lose_slots(m->waits, facts->n_dead_slots);
     waits_set_running(m->waits, facts->running, facts->n_running);
     waits_staffed(m->waits, facts->slots, facts->idle_slots, now);
+    waits_keep_slots(m->waits, facts->kept_slots, now);
     if (m->is_bypassed != facts->is_bypassed)
         start_over(m);
     m->is_bypassed = facts->is_bypassed;

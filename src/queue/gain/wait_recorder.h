@@ -32,11 +32,14 @@ struct wait_recorder {
     bool is_bypassed, is_fifo, has_two_priorities, has_tiers, shares_time;
     double held_per_slot;
     bool hides_prefetch, may_own_slots, has_pools;
+    struct gain_short_workers short_workers;
     uint64_t backlog;                    /* at the latest count */
     struct wait_recorder_gap unrecorded; /* see struct gain_options */
     uint64_t n_unserved;                 /* the jobs that wait in the intake for a worker to come */
     /* The latest ticks at which jobs could expire unseen, and at which the workers had jobs of other queues. They are 0 without one. */
     mono_t exposed_at, shared_at;
+    uint64_t n_moved_on;
+    mono_t ticked_at;
     struct list node, *all; /* the daemon's wait recorders, from its first tick on */
     uint64_t fleet;
 };
@@ -54,10 +57,12 @@ struct wait_recorder_facts {
     struct waits_sight sight;
     bool is_shared;        /* the workers have lately run the jobs of other queues */
     uint64_t n_inherited;  /* waiting jobs that an earlier process has forwarded */
+    uint64_t n_moved_on;   /* from the short queue; it counts up */
     uint32_t n_dead_slots; /* their workers have died while they had a job */
     struct waits_running running[WAITS_MOST_RUNNING];
     size_t n_running;
-    uint32_t slots, idle_slots;                  /* see slot_history.h */
+    struct gain_short_workers short_workers;
+    uint32_t slots, idle_slots, kept_slots;      /* see slot_history.h */
     bool is_bypassed;                            /* some workers do not come through Harbinger */
     bool is_fifo, has_two_priorities, has_tiers; /* the priorities of a work queue */
 };

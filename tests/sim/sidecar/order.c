@@ -1,5 +1,5 @@
 /* What ordering must achieve in the stories with a promise. Each invariant stands above its check, with its exceptions. */
-#include "sim/sidecar/site.h"
+#include "sim/sidecar/short_gain.h"
 
 #include <math.h>
 #include <stdlib.h>
@@ -64,6 +64,7 @@ static bool sees_whole_run(const struct world *w)
 
 void order_ask_gain(struct world *w)
 {
+    short_gain_ask(w);
     if (is_plain(w) || !sees_whole_run(w))
         return;
     const struct replay_order *order = &process_of(w, w->replicas)->queue->wait_recorder.order;
@@ -96,6 +97,7 @@ static void check_truthful(struct world *w, const struct world *plain)
 void check_order(struct world *w, const struct world *plain)
 {
     mono_t from = w->site->promise.from;
+    check_short_gain(w);
     if (from == 0)
         return;
     check_faster(w, plain, from);

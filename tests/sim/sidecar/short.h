@@ -4,6 +4,7 @@
  *   short_role.c      the worker packages' rule for their two roles
  *   short_stories.c   the stories, and the short queue's rules
  *   short_promises.c  what must hold, besides all other invariants
+ *   short_gain.h      what `harbinger gain` must say about it
  */
 #ifndef HARBINGER_TESTS_SIM_SIDECAR_SHORT_H
 #define HARBINGER_TESTS_SIM_SIDECAR_SHORT_H

@@ -4,6 +4,7 @@
  * They avoid one limit of the product: jobs stay in the short queue while neither a daemon nor a short worker runs.
  */
 #include "sim/sidecar/short.h"
+#include "sim/sidecar/short_gain.h"
 
 #include <limits.h>
 
@@ -368,6 +369,7 @@ void short_make_story(struct world *w)
     w->marker = &s->marker;
     TRACE(w, "STORY with %s", stories[w->seed % ARRAY_SIZE(stories)].name);
     stories[w->seed % ARRAY_SIZE(stories)].make(w);
+    short_gain_begin(w);
     w->site->most_passes = UINT_MAX;
     w->site->may_lag = MONO_NEVER; /* the long jobs pay for the slot */
 }

@@ -104,6 +104,8 @@ START_TEST(the_prefetch_beyond_the_slots_is_held)
     }
     ck_assert(hear("{'name':'v','queues':[{'queue':'jobs','slots':4,'prefetch':20}]}", AT(0)));
     ck_assert_double_eq(worker_registry_held_per_slot(registry, 7), 2);
+    ck_assert(hear(ENTRY("'slots':1,'prefetch':16,'only':'short','is_short':true"), AT(0)));
+    ck_assert_double_eq(worker_registry_held_per_slot(registry, 7), 4);
     end();
 }
 END_TEST
