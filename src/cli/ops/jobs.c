@@ -118,6 +118,10 @@ static void print_workers(const json_t *q, size_t limit)
         print_count(worker, "running");
         print_count(worker, "prefetch");
         puts("");
+        if (strcmp(answer_text(worker, "only"), "short") == 0)
+            puts(json_is_true(json_object_get(worker, "is_short"))
+                     ? "  a short worker"
+                     : "  a short worker, which runs all jobs for now");
     }
     print_rest((double)json_array_size(workers), limit);
     if (answer_number(q, "unlisted_consumers") > 0)

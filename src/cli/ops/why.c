@@ -151,6 +151,42 @@ static void print_policy(const json_t *o)
     print_reserve(json_object_get(p, "reserve"));
 }
 
+static void print_short_verdict(const json_t *o, const json_t *s)
+{
+    double below_ms = answer_number(s, "below_ms");
+    if (json_is_object(json_object_get(o, "field")))
+        printf(
+            "by its field: jobs that are expected to take less than %.4g ms go to short workers\n",
+            below_ms);
+    else if (json_is_true(json_object_get(s, "is_short")))
+        printf(
+            "yes, below %.4g ms: it goes to a short worker, unless another would start it sooner\n",
+            below_ms);
+    else if (strcmp(answer_text(o, "reason"), "predicted") != 0)
+        puts("no: only a job with an estimate of its own goes to short workers");
+    else
+        printf("no: only jobs that are expected to take less than %.4g ms go to short workers\n",
+               below_ms);
+}
+
+/* In shadow mode, the head has said that all of this is what predictive mode would do. */
+static void print_short_workers(const json_t *o)
+{
+    const json_t *s = json_object_get(o, "short_workers");
+    const char *hindrance = answer_text(s, "hindrance");
+    if (!json_is_object(s))
+        return;
+    fputs("short       ", stdout);
+    if (hindrance[0] != '\0' && strcmp(hindrance, "shadow") != 0) {
+        answer_print_text("not now: the short workers run all jobs (", s, "hindrance");
+        puts(")");
+    } else if (answer_number(s, "below_ms") > 0) {
+        print_short_verdict(o, s);
+    } else {
+        puts("not yet: too few durations are known to tell which jobs are short");
+    }
+}
+
 /* What follows it is the prediction, which only the predictive mode obeys. */
 static void print_head(const json_t *o)
 {
@@ -235,6 +271,7 @@ static void print(const json_t *o)
     if (!http_says_by_keys(o))
         print_levels(o);
     print_policy(o);
+    print_short_workers(o);
 }
 
 /* ---- which queues ---- */

@@ -1,6 +1,7 @@
 """The sidecar lists the workers that tell of themselves, and their running jobs."""
 import json
 import re
+import subprocess
 import time
 
 import pika
@@ -67,6 +68,32 @@ def a_status_gives_the_slots_the_running_jobs_and_the_verdict():
         wait_until(lambda: _tell(group, "<b>", entries)
                    or [jobs(daemon)[name] for name in ("slots", "running_jobs", "unlisted_consumers")] == [5, 5, 1],
                    what=lambda: jobs(daemon))
+
+
+def short_workers_are_marked_and_why_says_which_kinds_go_to_them():
+    def tell(**role):
+        _tell(group, "any", [{"queue": JOBS, "slots": 3}])
+        _tell(group, "quick", [{"queue": JOBS, "slots": 1, "only": "short", **role}])
+        return [(row["name"], row["only"], row["is_short"]) for row in jobs(daemon)["workers"] or []]
+
+    def cli(*words):
+        address = re.findall(r"event=http.up address=(\S+)", daemon.log())[-1]
+        return subprocess.check_output([harness.BUILD / "src/cli/harbinger", *words, "--http", address], text=True)
+
+    with Group() as group:
+        daemon = group.daemon({"mode": "shadow"}, backend="sidecar")
+        teach(group, daemon, {"mail": 200, "export": 60_000})
+        assert "\nshort " not in cli("why", "p/mail")
+        _consume(group, 1)
+        for kind in "mail", "export":
+            group.publish(20, kind)
+        wait_for(daemon, "work.confirmed", 40)
+        wait_until(lambda: tell() == [("any", None, False), ("quick", "short", False)], what=tell)
+        assert re.search(r"^any .*\nquick .*\n  a short worker, which runs all jobs for now$", cli("jobs"), re.M), cli("jobs")
+        for kind, words in ("mail", "yes, below "), ("export", "no: only jobs "), ("new", "no: only a job "):
+            wait_until(lambda: tell() and f"\nshort       {words}" in cli("why", f"p/{kind}"), what=lambda: cli("why", f"p/{kind}"))
+        wait_until(lambda: tell(is_short=True)[1] == ("quick", "short", True), what=tell)
+        assert "\n  a short worker\n" in cli("jobs"), cli("jobs")
 
 
 def a_prefetch_that_holds_the_backlog_is_named_until_it_is_lowered():

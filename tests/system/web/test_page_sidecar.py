@@ -97,6 +97,8 @@ def a_workers_name_stays_text_and_its_panels_leave_with_it() -> None:
             assert "No job runs" not in page.text("#running-card")
             assert all("<img src=" in text for text in _commands(daemon))
             page.check_looks("sidecar-names")
+            wait_until(lambda: is_shown_after([{"queue": JOBS, "slots": 1, "only": "short", "is_short": True}])
+                       and page.column("#crew")[0].endswith("short worker"), what=lambda: page.text("#crew"))
             wait_until(lambda: not is_shown_after([]), what="no worker")
             equal(page.text("#running-card"), "")
 

@@ -84,9 +84,16 @@ const workerColumns = [
   numbers("Delivered", row => row.delivered, count, { minor: true, help: "To the whole connection" }),
 ];
 
+/** @param {CrewWorker} worker */
+function crewName(worker) {
+  if (worker.only !== "short") return name(worker.name);
+  const role = worker.is_short ? "short worker" : "short worker, runs all jobs for now";
+  return element("div", "", element("div", "", name(worker.name)), element("small", "muted", role));
+}
+
 /** @type {import("./table.js").Column<CrewWorker>[]} */
 const crewColumns = [
-  { title: "Worker", sortBy: row => row.name, show: row => name(row.name) },
+  { title: "Worker", sortBy: row => row.name, show: crewName },
   numbers("Slots", row => row.slots, count, { optional: true, help: "Jobs that it can run at once" }),
   numbers("Running", row => row.running, count, { optional: true, help: "Jobs of this queue" }),
   numbers("Prefetch", row => row.prefetch, count, { optional: true, help: "Jobs that it takes at most, with the running ones" }),

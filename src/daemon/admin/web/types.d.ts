@@ -78,7 +78,15 @@ interface Jobs extends QueueName, Inexact {
   work: object | null;
 }
 
-interface CrewWorker { name: string; slots: number | null; running: number | null; prefetch: number | null }
+interface CrewWorker {
+  name: string;
+  slots: number | null;
+  running: number | null;
+  prefetch: number | null;
+  only: "short" | null;
+  /** It takes only short jobs now. */
+  is_short: boolean;
+}
 
 interface Waiting extends Inexact { waiting: number; oldest_ms: number | null; work_ms: number | null }
 interface WaitingKind extends Waiting { key: string; name: string; running: number | null; done_in_ms: number | null; limit: number | null }
