@@ -70,7 +70,7 @@ static struct team begin_with(struct world *w, struct team t)
 
 static void add_work(struct world *w, struct team t)
 {
-    mono_t from = w->site->shorts->from, burst_every = 6 * LONG_FACTOR * w->usual_job;
+    mono_t from = w->site->shorts->from, burst_every = 6 * w->usual_job * LONG_FACTOR;
     for (mono_t at = from; at < from + LASTS; at += world_ms(w, 0, 800))
         add_job(w, at, false);
     for (mono_t at = from; at < from + LASTS; at += burst_every)
