@@ -320,7 +320,7 @@ static enum gain_doubt first_doubt(const struct replay_input *in, const struct g
 
 int doubt_find(const struct replay_input *in, const struct gain_options *o, struct gain *g)
 {
-    bool callers_wait;
+    bool callers_wait = false;
     if (find_waiting_callers(in, &callers_wait) < 0)
         return ERR_NOMEM;
     /* Other jobs can come between two neighbours of one kind: those of another queue, of another value of the kind's field, or of

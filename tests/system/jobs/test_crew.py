@@ -91,7 +91,8 @@ def short_workers_are_marked_and_why_says_which_kinds_go_to_them():
         wait_until(lambda: tell() == [("any", None, False), ("quick", "short", False)], what=tell)
         assert re.search(r"^any .*\nquick .*\n  a short worker, which runs all jobs for now$", cli("jobs"), re.M), cli("jobs")
         for kind, words in ("mail", "yes, below "), ("export", "no: only jobs "), ("new", "no: only a job "):
-            wait_until(lambda: tell() and f"\nshort       {words}" in cli("why", f"p/{kind}"), what=lambda: cli("why", f"p/{kind}"))
+            wait_until(lambda: tell() and f"\nshort       {words}" in cli("why", f"p/{kind}"),
+                       what=lambda: cli("why", f"p/{kind}"))
         wait_until(lambda: tell(is_short=True)[1] == ("quick", "short", True), what=tell)
         assert "\n  a short worker\n" in cli("jobs"), cli("jobs")
 

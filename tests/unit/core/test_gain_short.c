@@ -10,9 +10,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { MOST_JOBS = 1000, MOST_SLOTS = 16, MAIL_MS = 50, EXPORT_MS = 5000, PERIOD_MS = 30000 };
+enum { MOST_JOBS = 1000, MOST_SLOTS = 16, MAIL_MS = 50, EXPORT_MS = 5000 };
 
-#define BEGIN (1000 * MONO_S)
+#define BEGIN     (1000 * MONO_S)
+#define PERIOD_MS INT64_C(30000)
 
 /* Mails overtake exports in all but the first. In the last, they have a slot of their own. */
 enum service { IN_ORDER, ORDERED, SPLIT };
