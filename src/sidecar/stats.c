@@ -40,6 +40,9 @@ struct work_stats sidecar_stats(const struct sidecar *s)
     bool has_mover = s->sorting.run != NULL || s->sorting.phase == FORWARD_FORWARDING ||
                      s->sorting.others_phase == FORWARD_MOVING;
     work.depth.consumers -= has_mover && work.depth.consumers > s->decision.intake_workers;
+    work.short_queue = short_queue_stats(s);
+    work.depth.waiting = clamped((uint64_t)work.depth.waiting + work.short_queue.depth.waiting);
+    work.depth.consumers += work.short_queue.depth.consumers;
     work.full = headroom_is_full(s->headroom);
     work.is_away = headroom_is_away(s->headroom);
     work.limit = headroom_limit(s->headroom);
@@ -75,12 +78,13 @@ struct queue_view sidecar_view(const struct queue *q)
 {
     const struct sidecar *s = sidecar_of(q);
     struct queue_depth_value depth;
-    uint64_t in_work_queue = headroom_depth(s->headroom, &depth) ? depth.waiting : 0;
+    uint64_t in_work_queue = sidecar_depth(s, &depth) ? depth.waiting : 0;
     return (struct queue_view){
         .ends_with_workers = s->is_auto_delete,
         .may_lack_topology = sidecar_failure(s)[0] != '\0',
         .is_busy = s->restoring.run != NULL || s->sorting.run != NULL ||
-                   s->decision.pass.hands_over || leftovers_are_moving(s->leftovers),
+                   s->decision.pass.hands_over || leftovers_are_moving(s->leftovers) ||
+                   (s->short_queue != NULL && s->short_queue->run != NULL),
         .n_waiting = in_work_queue + sidecar_leftovers(s).ready,
     };
 }
@@ -126,6 +130,9 @@ void sidecar_add_problems(const struct queue *q, struct problems *out)
                                             REPLICA_CONFLICT_FIX, .remedy = REMEDY_RESTART});
     if (sidecar_prefetch_problem(s) != NULL)
         problems_add(out, sidecar_prefetch_problem(s));
+    struct problem of_short_worker;
+    if (short_queue_problem(s, &of_short_worker))
+        problems_add(out, &of_short_worker);
     leftovers_add_problems(s->leftovers, out);
     /* The verdict on health tells of missing workers. Unlike the finding, it gives an autoscaler time, and ends as soon as a
      * worker comes. It says nothing if the intake has workers. */
@@ -149,6 +156,32 @@ static void measure_registry(const struct sidecar *s, const struct work_stats *w
     out->is_shared = registry.is_shared;
     out->hides_prefetch = consumers > 0 ? registry.hides_prefetch || consumers > registry.consumers
                                         : s->queue.wait_recorder.hides_prefetch;
+}
+
+/* These are the hindrances of core/forward/short_marker.h that show before there is a short worker, apart from shadow mode. */
+static bool allows_short_workers(const struct sidecar *s)
+{
+    const struct conf *conf = s->conf;
+    const struct queue_facts *intake = s->rules.view.intake;
+    struct short_names names;
+    return conf->mode != CONF_MODE_STATIC && conf->policy == CONF_POLICY_SEPT &&
+           conf->amqp.topology == CONF_TOPOLOGY_DECLARE && short_names_of(conf, &names) &&
+           !queue_is_bounded(intake) && !queue_is_bounded(s->rules.view.work) &&
+           intake->arguments_known && !intake->auto_delete && !intake->expires;
+}
+
+/* The count shows a change sooner than the statuses do. A short worker that runs all jobs outside shadow mode has some hindrance. */
+static void measure_short_workers(const struct sidecar *s, const struct work_stats *work,
+                                  struct wait_recorder_facts *out)
+{
+    struct worker_registry_roles roles = worker_registry_roles(s->registry);
+    uint32_t consumers = work->short_queue.depth.consumers;
+    out->n_moved_on = work->short_queue.moved;
+    out->kept_slots = consumers > 0 ? clamped(maximum(roles.is_short.slots, consumers)) : 0;
+    uint32_t slots = s->conf->mode == CONF_MODE_SHADOW ? roles.only_short.slots : out->kept_slots;
+    bool are_allowed = allows_short_workers(s) && (slots > 0 || roles.only_short.workers == 0);
+    out->short_workers = (struct gain_short_workers){
+        are_allowed, are_allowed ? slots : 0, replica_queue_stats(s->queue.replicas).peers > 0};
 }
 
 static bool is_late(const struct registered_worker *w, mono_t now)
@@ -200,6 +233,7 @@ void sidecar_measure(const struct queue *q, struct wait_recorder_facts *out, mon
         s->restoring.run != NULL || (out->sight.is_deserted && work.depth.waiting > 0);
     out->n_inherited = s->decision.pass.n_inherited;
     measure_registry(s, &work, out);
+    measure_short_workers(s, &work, out);
     out->n_dead_slots = count_dead_slots(s, &work, now);
     out->n_running = list_running_jobs(s, out->running, now);
     out->shares_time = worker_registry_shares_time(s->registry, q->wait_recorder.shares_time);

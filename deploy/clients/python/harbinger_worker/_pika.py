@@ -1,7 +1,7 @@
 """Wraps pika.channel.Channel, which lies under every adapter, including BlockingConnection.
 
 Only public methods are replaced. These private members are used, and checked first: Channel._rpc, Channel._consumers,
-Channel._blocking, Channel._send_method, Channel._set_cookie, Connection._channels, Connection._adapter_add_callback_threadsafe,
+Channel._blocking, Channel._send_method, Channel._get_cookie, Connection._channels, Connection._adapter_add_callback_threadsafe,
 Connection._adapter_call_later and BlockingChannel._impl. With pika.Connection, which comes after pika 1.4, a channel's
 _channel is used if it is there.
 """
@@ -36,7 +36,7 @@ def install(settings: Callable[[], Settings]) -> None:
     """Changes nothing if it raises."""
     if not pika.__version__.startswith("1."):
         raise _patch.Unrecognised(f"version {pika.__version__}")
-    _patch.require(Channel, "_rpc", "_send_method", "_set_cookie")
+    _patch.require(Channel, "_rpc", "_send_method", "_get_cookie")
     _patch.require(BlockingChannel, "basic_cancel", "basic_consume", "cancel", "consume")
     _patch.require(Connection, "_adapter_add_callback_threadsafe", "_adapter_call_later")
     plain = _patch.originals(Channel, PikaChannel, METHODS)
@@ -362,7 +362,8 @@ class PikaChannel(ChannelWrapper):
         if number is None or not connection.is_open:
             return False
         channel = ask(connection, work, on_answer, number)
-        channel._set_cookie(SimpleNamespace(is_open=False))  # BlockingConnection.close() takes it for a BlockingChannel
+        # BlockingConnection.close() takes the cookie for a BlockingChannel, even if this channel has closed and dropped it since.
+        channel._get_cookie = lambda: SimpleNamespace(is_open=False)
         setattr(channel, _log.PROBE_MARK, True)
         return True
 
@@ -376,16 +377,21 @@ class PikaChannel(ChannelWrapper):
         if verdict.is_overdue:
             self._cancel_overdue(consumer)
         self._release_soon()
-        old_tag = consumer.twin_tag
-        if not self._claim_twin(consumer):
-            return
-        # basic_consume() cannot set nowait, and BlockingChannel would mistake the reply for that of its own next consumer.
-        self._channel._consumers[consumer.twin_tag] = functools.partial(self._on_message, consumer)
-        with self._next_prefetch(consumer.twin_prefetch):
-            self._channel._rpc(pika.spec.Basic.Consume(queue=consumer.work, consumer_tag=consumer.twin_tag, nowait=True,
-                                                       arguments=consumer.arguments))
-        if old_tag:
-            self._cancel_replaced(consumer, old_tag)
+        move = self._next_move(consumer)
+        if move.leaves_intake:  # pika keeps the tag, so it passes on the deliveries that are on their way
+            self._channel._rpc(pika.spec.Basic.Cancel(consumer_tag=consumer.tag, nowait=True))
+        if move.has_new_twin:
+            self._channel._consumers[consumer.twin_tag] = functools.partial(self._on_message, consumer)
+            self._consume_unseen(consumer.source, consumer.twin_tag, consumer.twin_prefetch, consumer.arguments)
+        if move.old_twin:
+            self._cancel_replaced(consumer, move.old_twin)
+        if move.rejoins_intake:
+            self._consume_unseen(consumer.queue, consumer.tag, consumer.limit, consumer.arguments)
+
+    def _consume_unseen(self, queue: str, tag: str | None, prefetch: int, arguments: dict[str, Any]) -> None:
+        """basic_consume() cannot set nowait, and BlockingChannel would mistake the reply for that of its own next consumer."""
+        with self._next_prefetch(prefetch):
+            self._channel._rpc(pika.spec.Basic.Consume(queue=queue, consumer_tag=tag, nowait=True, arguments=arguments))
 
     def _cancel_overdue(self, consumer: Consumer) -> None:
         """Ends the consumer at RabbitMQ, and then hands pika the frame that RabbitMQ sends at a timeout."""
