@@ -170,14 +170,20 @@ static bool allows_short_workers(const struct sidecar *s)
            intake->arguments_known && !intake->auto_delete && !intake->expires;
 }
 
-/* The count shows a change sooner than the statuses do. A short worker that runs all jobs outside shadow mode has some hindrance. */
+/* The count shows a change sooner than the statuses do, above all a worker's death. So they tell only the slots for each consumer. */
+static uint32_t count_kept_slots(struct worker_registry_group listed, uint32_t consumers)
+{
+    return listed.consumers > 0 ? clamped((uint64_t)listed.slots * consumers / listed.consumers)
+                                : consumers;
+}
+
+/* A short worker that runs all jobs outside shadow mode has some hindrance. */
 static void measure_short_workers(const struct sidecar *s, const struct work_stats *work,
                                   struct wait_recorder_facts *out)
 {
     struct worker_registry_roles roles = worker_registry_roles(s->registry);
-    uint32_t consumers = work->short_queue.depth.consumers;
     out->n_moved_on = work->short_queue.moved;
-    out->kept_slots = consumers > 0 ? clamped(maximum(roles.is_short.slots, consumers)) : 0;
+    out->kept_slots = count_kept_slots(roles.is_short, work->short_queue.depth.consumers);
     uint32_t slots = s->conf->mode == CONF_MODE_SHADOW ? roles.only_short.slots : out->kept_slots;
     bool are_allowed = allows_short_workers(s) && (slots > 0 || roles.only_short.workers == 0);
     out->short_workers = (struct gain_short_workers){
