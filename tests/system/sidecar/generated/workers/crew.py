@@ -30,7 +30,7 @@ def queue_arguments(scenario):
 
 
 class CeleryWorker(contextlib.ExitStack):
-    def __init__(self, scenario, driver, is_plain, uri, perform):
+    def __init__(self, scenario, driver, is_plain, uri, perform, only=""):
         super().__init__()
         self._folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="harbinger-celery.")))
         self._serve(perform)
@@ -46,7 +46,8 @@ class CeleryWorker(contextlib.ExitStack):
                  "rate_limits": {kind: jobs.RATE_LIMITS.get(kind) for kind in jobs.kinds_of(scenario)}}
         pool = _POOLS.get(scenario.pool, "--pool={pool} --concurrency={slots}").format(pool=scenario.pool, slots=scenario.slots)
         environment = {name: value for name, value in os.environ.items() if not name.startswith("HARBINGER_WORKER_")}
-        environment.update({} if is_plain else packaged.variables(",".join(scenario.intakes)), C_FORCE_ROOT="1")
+        environment.update({} if is_plain else packaged.variables(",".join(scenario.intakes)), C_FORCE_ROOT="1",
+                           HARBINGER_WORKER_ONLY=only)
         with open(self._folder / "log", "wb") as log:
             self.process = subprocess.Popen(
                 [*launcher, python, pathlib.Path(__file__).with_name("celery_app.py"), json.dumps(setup), *pool.split(),
@@ -85,14 +86,14 @@ class PuppetWorker(contextlib.ExitStack):
 
     _COMMANDS = {"ack": "ack {}", "fail": "reject {}", "requeue": "reject {} requeue"}
 
-    def __init__(self, scenario, driver, is_plain, uri, perform):
+    def __init__(self, scenario, driver, is_plain, uri, perform, only=""):
         super().__init__()
         self._perform, self._lock = perform, threading.Lock()
         self._slots = concurrent.futures.ThreadPoolExecutor(scenario.slots)
         self.callback(self._slots.shutdown, wait=False, cancel_futures=True)
         settings = {"prefetch": "auto"} if scenario.prefetch == "auto" else {}
         command = driver.plain if is_plain else driver.packaged
-        self._puppet = self.enter_context(Puppet(command, queues=",".join(scenario.intakes), **settings))
+        self._puppet = self.enter_context(Puppet(command, queues=",".join(scenario.intakes), only=only, **settings))
         self.process = self._puppet.process
         self._puppet.connect(uri)
         self._puppet.do("qos", scenario.own_prefetch)

@@ -31,6 +31,7 @@ RATE_LIMITS = {"call": "5/s", "rare": "1/h"}
 COUNTDOWNS = {"reminder": 3, "tomorrow": 86400}
 ROUND_OF_PAUSES_S = 36  # for all replies to fail once; longer than any fixed time for which a package sets a job aside
 N_TRICKLING = 75  # mails beside the sick worker's text
+N_URGENT = 75  # mails, of which one must reach the short worker
 
 # For the values of the row `tasks`: the kind that is mixed into a backlog, and the kind that stays in a worker's prefetch.
 _MIXED_IN = {"failing": "broken", "requeued": "update", "paused": "reply", "eta": "reminder", "rate-limit": "call"}
@@ -55,6 +56,8 @@ class Plan(typing.NamedTuple):
     flood: list[Job]
     texts: list[Job]
     trickle: list[Job]
+    occupying: list[Job]
+    urgent: list[Job]
 
 
 def kinds_of(scenario):
@@ -116,5 +119,7 @@ def plan(scenario):
     # With several queues, the flood is more work than may pass a job that the worker holds.
     flood = some(36 * slots, "thumbnail", others) if others else some(8 * slots, "mail")
     is_sick = scenario.meanwhile == "sick"
+    has_short_worker = scenario.meanwhile == "short-worker"
     return Plan(waiting, long_ones, short_ones, routine, blockers, burst, flood,
-                texts=some(is_sick, "text"), trickle=some(N_TRICKLING * is_sick, "mail"))
+                texts=some(is_sick, "text"), trickle=some(N_TRICKLING * is_sick, "mail"),
+                occupying=some(2 * slots * has_short_worker, "export", intakes), urgent=some(N_URGENT * has_short_worker, "mail"))

@@ -8,7 +8,8 @@ backlogs follow. Each is published while the gate keeps a job in every slot.
 2. The scenario's special tasks and its event meet a burst of long jobs. When most of those have started, short jobs flood in,
    through the other queues if there are any.
 
-An operator's commands come between the two. A sick worker shows itself after them, when the queues are nearly idle.
+An operator's commands come between the two. A sick worker shows itself after them, when the queues are nearly idle. A short
+worker joins then too, and only with the sidecar.
 """
 import datetime
 import functools
@@ -91,15 +92,29 @@ class Run(Site):
 
     # ---- workers
 
-    def add_worker(self):
-        """Returns when it consumes each queue, and the daemon forwards."""
+    def start_worker(self, only=""):
         number = len(self.workers)
         tap = self.enter_context(Tap(harness.amqp_port(), lambda what, *job: self.floor.note(what, number, *job),
                                      denies_global_qos=self.scenario.global_qos == "denied"))
         self.taps.append(tap)
         self.workers.append(self.enter_context(crew.start(self.scenario, self.driver, self.is_plain, self.v.uri(port=tap.port),
-                                                          functools.partial(self.floor.perform, number))))
-        self.await_workers(number + 1, self.workers[number])
+                                                          functools.partial(self.floor.perform, number), only)))
+
+    def add_worker(self):
+        """Returns when it consumes each queue, and the daemon forwards."""
+        self.start_worker()
+        self.await_workers(len(self.workers), self.workers[-1])
+        self.await_forwarding()
+
+    def add_short_worker(self):
+        """Returns when it has left each intake and work queue to the first worker."""
+        def is_short():
+            consumers = queue.consumers()
+            return (consumers.n_intake_workers == consumers.n_work_workers == 1
+                    and harness.prefetches(f"{queue.work}.only-short", "", self.v.name))
+        self.start_worker("short")
+        for queue in self.queues:
+            wait_until(is_short, 120, lambda: f"the short role: {self.problems()} {self.workers[-1].output()[-9:]}")
         self.await_forwarding()
 
     def await_full_slots(self):
@@ -275,6 +290,28 @@ class Run(Site):
         self.add_worker()
         self.await_ends(sent)
 
+    def pass_the_long_jobs(self):
+        """The daemon needs a moment to hear that long jobs fill the first worker. Until then, a mail may go to the work queue."""
+        self.add_short_worker()
+        began_at, sent = len(self.floor.record), list(self.plan.occupying)
+        self.floor.set_gate(False)
+        self.feed(sent)
+        if not self.floor.wait(lambda: self.floor.n_at_gate(0) >= self.scenario.slots):
+            self.outcome.failures.append("slots stay idle beside the short worker")
+        for mail in self.plan.urgent:
+            if self.floor.n_at_gate(1):
+                break
+            sent.append(mail)
+            self.feed([mail])
+            time.sleep(TRICKLE_S)
+        if not self.floor.wait(lambda: self.floor.n_at_gate(1)):
+            self.outcome.failures.append("no mail has reached the short worker while long jobs filled the other")
+        self.floor.set_gate(True)
+        self.await_ends(sent)
+        taken = {event.job for event in self.floor.record[began_at:] if event.worker == 1}
+        if long_ones := taken.intersection(self.plan.occupying):
+            self.outcome.failures.append(f"the short worker took {len(long_ones)} long jobs")
+
     def finish(self):
         """Only the parked jobs may be left. A job that RabbitMQ has twice runs again meanwhile."""
         blockers = self.plan.waiting + self.plan.blockers
@@ -282,6 +319,8 @@ class Run(Site):
         self.await_ends([job for job in blockers if not jobs.KINDS[job.kind].is_parked])
         for text in self.plan.texts:
             self.relieve_sick_worker(text)
+        if self.plan.urgent and self.daemon:
+            self.pass_the_long_jobs()
         wait_until(lambda: self.n_in_queues() == len(self.floor.unfinished(blockers)),
                    what=lambda: f"{len(self.floor.unfinished(blockers))} jobs in RabbitMQ, not {self.n_in_queues()}")
         self.await_forwarding()

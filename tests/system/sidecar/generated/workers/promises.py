@@ -9,6 +9,7 @@ passed jobs       No job starts while one that the worker took earlier waits in 
 slots             Each gets a job at the gate, also while jobs that cannot start fill a narrow prefetch.
 a sick worker     It does not keep a job that it requeues while no other job waits, although a trickle of jobs goes on.
 remote control    Every command is answered. A worker that is paused and resumed by the names that it lists goes on.
+a short worker    It starts a mail while long jobs fill the other worker, and takes none of those.
 a joining worker  It takes no more of a burst than half, or than on plain RabbitMQ, plus a job for each slot.
 the order         No more long jobs precede the short ones than a narrow worker holds. Otherwise a lasting backlog follows, in
                   which the problem `large_prefetch` and `harbinger gain` must name the prefetch.

@@ -57,7 +57,8 @@ def objection(values):
     return ""
 
 
-_QUEUE, _MEANWHILE = ("classic", "quorum", "default-quorum"), ("nothing", "slower-link", "join", "restart", "sick")
+_QUEUE = ("classic", "quorum", "default-quorum")
+_MEANWHILE = ("nothing", "slower-link", "join", "restart", "sick", "short-worker")
 _REQUEUED = ("requeued", "paused", "always-requeued")
 _TASKS = ("plain", "failing", *_REQUEUED)
 
