@@ -6,7 +6,7 @@ from unittest import mock
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 sys.path[:0] = [str(ROOT / "tests/lib"), str(ROOT / "deploy/clients/python")]
 import harness  # noqa: E402
-from harbinger_worker._lookout import Post  # noqa: E402
+from harbinger_worker._lookout import Lookout, Post  # noqa: E402
 from harbinger_worker._role import Role  # noqa: E402
 from harbinger_worker._service import Count  # noqa: E402
 
@@ -44,6 +44,25 @@ def questions_become_rarer_only_while_they_are_refused() -> None:
     harness.equal([pause(0, missing, None), pause(12, Count(), missing), pause(60, None, None), pause(600, missing, None),
                    pause(630, Count(), Count()), pause(900, Count(), Count()), pause(901, missing, None)],
                   [1, 2, 10, 30, 1, 1, 1])
+
+
+def a_connection_that_has_broken_unnoticed_gives_no_first_answer() -> None:
+    def ask() -> Post:
+        post = Post("q", "w", lambda: True, lambda: None)
+        with mock.patch.object(lookout, "_start"):
+            lookout.add(origin, post)
+        lookout._work()
+        return post
+
+    origin = mock.Mock()
+    lookout, count = Lookout(origin), origin.new_link.return_value.count
+    count.side_effect = lambda _queue, on_answer: on_answer(Count())
+    ask()
+    count.side_effect = OSError
+    post = ask()
+    assert not post.has_answer, "the old connection's failure has counted"
+    lookout._work()
+    assert post.has_answer, "the new connection's failure has not counted"
 
 
 harness.main(globals())

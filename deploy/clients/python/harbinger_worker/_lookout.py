@@ -62,6 +62,7 @@ class Lookout(Service):
         super().__init__(origin)
         self._posts: set[Post] = set()
         self._asked_at: dict[str, float] = {}  # by work queue, while its questions are unanswered
+        self._has_answered = False  # the present connection
 
     def add(self, origin: Origin, post: Post) -> None:
         with self._lock:
@@ -88,8 +89,11 @@ class Lookout(Service):
             else:
                 time.sleep(ROUND_SECONDS)
         except Exception as error:
+            # A connection that has worked may have broken unnoticed, so a new one gets the question at once. A failure would count
+            # as a new consumer's first answer, and that consumer would take long jobs.
+            failed = set() if self._has_answered else posts
             self._disconnect()
-            for post in posts:
+            for post in failed:
                 self._note_failure(post, error)
 
     @staticmethod
@@ -108,6 +112,7 @@ class Lookout(Service):
 
     def _on_answer(self, work: str, short: Count, marker: Count | None) -> None:
         self._asked_at.pop(work, None)
+        self._has_answered = True
         with self._lock:
             posts = [post for post in self._posts if post.work == work]
         for post in posts:
@@ -116,3 +121,4 @@ class Lookout(Service):
     def _disconnect(self) -> None:
         super()._disconnect()
         self._asked_at.clear()
+        self._has_answered = False
