@@ -329,8 +329,10 @@ bool wait_recorder_refresh(struct wait_recorder *m, struct replays *replays, mon
 {
     struct replay_order *o = &m->order;
     uint64_t version = version_of(m);
-    bool is_good = o->has_ended && (now < o->rests_until || now - o->taken_at <= max_age ||
-                                    (o->version == version && o->result == 0));
+    /* While a replay is under way, the order has its version but still the previous result. */
+    bool is_current = o->replays == NULL && o->version == version && o->result == 0;
+    bool is_good =
+        o->has_ended && (now < o->rests_until || now - o->taken_at <= max_age || is_current);
     if (!is_good && o->replays == NULL) {
         o->version = version;
         replays_add(replays, o);
