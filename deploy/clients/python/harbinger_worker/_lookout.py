@@ -89,8 +89,8 @@ class Lookout(Service):
             else:
                 time.sleep(ROUND_SECONDS)
         except Exception as error:
-            # A connection that has worked may have broken unnoticed, so a new one gets the question at once. A failure would count
-            # as a new consumer's first answer, and that consumer would take long jobs.
+            # A connection that has worked may have broken unnoticed, so a new one gets the question at once. A failure would
+            # count as a new consumer's first answer, and that consumer would take long jobs.
             failed = set() if self._has_answered else posts
             self._disconnect()
             for post in failed:
