@@ -48,7 +48,7 @@ struct publisher {
     struct hash_seed seed;
     struct backoff backoff;
     bool was_nacked;          /* on this channel */
-    bool asking;              /* one by one: whether RabbitMQ has taken the newest */
+    bool asking;              /* whether RabbitMQ has taken the newest */
     struct event *timer;      /* down: the next attempt; opening: the limit of the answers */
     struct event *watch;      /* looks whether publishes get to RabbitMQ; at the last tick: */
     uint64_t watched_tag;     /* the oldest unconfirmed one */
@@ -335,8 +335,8 @@ static void cut_link(struct publisher *p)
 }
 
 /* A missing confirm can mean a dead link or one slow queue, and a reconnect for the second would only cause
- * duplicates. So the link is cut only if nothing moves on it: RabbitMQ answers no publisher, and the output does not
- * shrink. During an alarm nothing is expected to move. */
+ * duplicates. So the publisher asks its channel a question, and cuts the link only if nothing moves on it: RabbitMQ answers
+ * no publisher, and the output does not shrink. During an alarm nothing is expected to move. */
 static void on_watch(evutil_socket_t fd, short what, void *arg)
 {
     struct publisher *p = arg;
@@ -355,8 +355,8 @@ static void on_watch(evutil_socket_t fd, short what, void *arg)
         cut_link(p);
         return;
     }
-    if (waits && p->o.one_by_one && !p->asking)
-        ask_if_taken(p); /* so that only a RabbitMQ that does not answer is cut off */
+    if (waits && !p->asking)
+        ask_if_taken(p);
     if (p->n_late == TICKS)
         log_event(link_log(p->link), LOG_WARN, "publisher.waits",
                   "publisher=%s unconfirmed=%u reason=\"no confirm in time\"", p->name,

@@ -24,13 +24,13 @@
  *     first publish, so unconfirmed bytes are bounded by us.
  *   - Properties and body are copied into the write buffer; the caller keeps its message until the
  *     callback.
- *   - No confirm for the oldest within confirm_timeout, nor for anything else on the link: it is
+ *   - No confirm for the oldest within confirm_timeout, nor any other answer on the link: it is
  *     restarted (the broker, or the path to it, is dead or blocked). The clock starts again while our
  *     own output still goes out, and stands still while the broker says `blocked`. Each such timeout
  *     in a row doubles the limit, up to 16 times it, until something is confirmed: what is only slow
  *     gets through.
- *   - While others are confirmed it waits on, in its one place of the window: its queue may have lost
- *     its majority, and has the message perhaps. That is told in the log.
+ *   - While RabbitMQ answers, a publish waits on in its place of the window: its queue may have stalled or
+ *     lost its majority, and may have the message. The log says so.
  *   - With one_by_one the next is published once RabbitMQ has taken the one before, which does not wait
  *     for the queue's confirm: what it refuses is the newest, and all others hear LOSS_BESIDE.
  *   - No function here runs a callback before it returns. publisher_publish may be called in any

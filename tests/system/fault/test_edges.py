@@ -2,6 +2,7 @@
 that are damaged."""
 import contextlib
 import pathlib
+import re
 import signal
 import sys
 import tempfile
@@ -161,6 +162,22 @@ def a_parked_queue_that_does_not_confirm_is_told_and_gets_no_copies():
             harness.suspend_queue(PARKED, "resume")
         wait_until(lambda: daemon.status()["intake"]["held"] == 0, what=lambda: f"parked: {daemon.status()['work']}")
         equal(queue_ready(PARKED), 2, "parked")
+
+
+def a_work_queue_that_stalls_gets_no_copies():
+    with harness.connect() as connection, _fresh({"amqp.confirm_timeout": "4s"}) as daemon:
+        channel = connection.channel()
+        _publish(channel, 1)
+        wait_until(lambda: queue_ready(WORK) == 1 and is_forwarded(daemon), what="a daemon that forwards")
+        harness.suspend_queue(WORK)
+        try:
+            _publish(channel, 20, b"stalled")
+            wait_until(lambda: re.search("event=publisher.(waits|down) .* publisher=work", daemon.log()), what="a late confirm")
+            time.sleep(3)  # a cut would come now: nothing else moves on the link
+        finally:
+            harness.suspend_queue(WORK, "resume")
+        wait_until(lambda: is_forwarded(daemon), what=lambda: f"all forwarded: {daemon.status()['work']}")
+        equal(queue_ready(WORK), 21, "jobs in the work queue")
 
 
 def crashed_channels_of_the_broker_park_no_healthy_message():
