@@ -1,14 +1,15 @@
-// The workers and the producer of bench_fleet.py:  node bench_fleet_workers.js URI PREFIX QUEUES WORKERS
+// The workers and the producer of bench_fleet.py:  node bench_fleet_workers.js URI PUBLISHED CONSUMED QUEUES WORKERS
 //
-// Each worker has a connection of its own, and consumes one of the queues PREFIX0, PREFIX1, ... with a prefetch of 1.
-// The program prints a line when all of them consume. For each line "COUNT WINDOW MS" on its input, it then publishes COUNT jobs of
-// MS milliseconds to the queues in turn, with at most WINDOW of them unfinished, and prints the seconds that they took.
+// Each worker has a connection of its own, and consumes one of the queues CONSUMED0, CONSUMED1, ... with a prefetch of 1.
+// The program prints a line when all of them consume. For each line "COUNT WINDOW MS CONFIRMS" on its input, it then publishes COUNT
+// jobs of MS milliseconds to PUBLISHED0, PUBLISHED1, ... in turn, with at most WINDOW of them unfinished, and prints the seconds that
+// they took. If CONFIRMS is 1, it asks RabbitMQ for confirms.
 'use strict';
 const readline = require('node:readline');
 const amqp = require('amqplib');
 
-const [uri, prefix] = process.argv.slice(2);
-const [queues, workers] = process.argv.slice(4).map(Number);
+const [uri, published, consumed] = process.argv.slice(2);
+const [queues, workers] = process.argv.slice(5).map(Number);
 const body = Buffer.alloc(256, 'x');
 let onDone = () => {}, jobMs = 0;
 
@@ -27,7 +28,7 @@ async function startWorker(queue) {
 
 function run(channel, count, window) {
   let sent = 0, done = 0;
-  const send = () => channel.sendToQueue(prefix + (sent++ % queues), body, { persistent: true, type: 'job' });
+  const send = () => channel.sendToQueue(published + (sent++ % queues), body, { persistent: true, type: 'job' });
   return new Promise((resolve) => {
     onDone = () => {
       if (sent < count) send();
@@ -38,14 +39,15 @@ function run(channel, count, window) {
 }
 
 async function main() {
-  for (let number = 0; number < workers; number++) await startWorker(prefix + (number % queues));
-  const channel = await (await amqp.connect(uri, { noDelay: true })).createChannel();
+  for (let number = 0; number < workers; number++) await startWorker(consumed + (number % queues));
+  const producer = await amqp.connect(uri, { noDelay: true });
+  const channels = [await producer.createChannel(), await producer.createConfirmChannel()];
   console.log('ready');
   for await (const line of readline.createInterface({ input: process.stdin })) {
-    const [count, window, ms] = line.split(' ').map(Number);
+    const [count, window, ms, confirms] = line.split(' ').map(Number);
     jobMs = ms;
     const started = performance.now();
-    await run(channel, count, window);
+    await run(channels[confirms], count, window);
     console.log((performance.now() - started) / 1000);
   }
   process.exit(0);

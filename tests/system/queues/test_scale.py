@@ -16,7 +16,7 @@ def the_benchmark_runs():
     equal(list(results["queues"]), ["4", "12"], "the numbers of queues")
     equal(len(results["targets"]), 3, "targets")
     equal({size: list(variants) for size, variants in results["sidecar"]["queues"].items()},
-          {"2": ["plain", "sidecar"], "4": ["plain", "sidecar"]}, "the sidecar's figures")
+          dict.fromkeys(("2", "4"), ["plain", "shovel", "sidecar"]), "the sidecar's figures")
     for figures in results["queues"].values():
         assert figures["proxy"]["busy_1"]["per_s"]["median"] > 0, figures
 
