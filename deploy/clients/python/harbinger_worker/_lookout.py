@@ -13,7 +13,7 @@ from collections.abc import Callable
 from . import _rules
 from ._log import warn_once
 from ._role import Role, marker_of, short_queue_of
-from ._service import Count, Link, Origin, Service, describe
+from ._service import AskingService, Count, Link, Origin, describe
 
 ROUND_SECONDS = 0.1
 INTERVAL_SECONDS = 1
@@ -57,25 +57,14 @@ class Post:
                 self._on_news()
 
 
-class Lookout(Service):
+class Lookout(AskingService[Post]):
     def __init__(self, origin: Origin) -> None:
         super().__init__(origin)
-        self._posts: set[Post] = set()
         self._asked_at: dict[str, float] = {}  # by work queue, while its questions are unanswered
         self._has_answered = False  # the present connection
 
-    def add(self, origin: Origin, post: Post) -> None:
-        with self._lock:
-            self._posts.add(post)
-        self._start(origin)
-
-    def _has_work(self) -> bool:
-        return bool(self._posts)
-
     def _work(self) -> None:
-        with self._lock:
-            self._posts = {post for post in self._posts if post.is_wanted()}
-            posts = self._posts.copy()
+        posts = self._keep_wanted()
         now = time.monotonic()
         try:
             if min(self._asked_at.values(), default=now) < now - SILENCE_SECONDS:
@@ -91,7 +80,7 @@ class Lookout(Service):
         except Exception as error:
             # A connection that has worked may have broken unnoticed, so a new one gets the question at once. A failure would
             # count as a new consumer's first answer, and that consumer would take long jobs.
-            failed = set() if self._has_answered else posts
+            failed = [] if self._has_answered else posts
             self._disconnect()
             for post in failed:
                 self._note_failure(post, error)
@@ -114,7 +103,7 @@ class Lookout(Service):
         self._asked_at.pop(work, None)
         self._has_answered = True
         with self._lock:
-            posts = [post for post in self._posts if post.work == work]
+            posts = [post for post in self._listeners if post.work == work]
         for post in posts:
             post.record(short, marker)
 

@@ -12,7 +12,7 @@ from collections.abc import Callable
 
 from . import _rules
 from ._log import warn_once
-from ._service import Link, Origin, Service
+from ._service import AskingService, Link, Origin
 
 ROUND_SECONDS = 0.05
 RECONNECT_SECONDS = 10  # after a refused connection
@@ -63,25 +63,14 @@ class Watch:
                                          f"'{self.queue}' run as on plain RabbitMQ.")
 
 
-class Prober(Service):
+class Prober(AskingService[Watch]):
     def __init__(self, origin: Origin) -> None:
         super().__init__(origin)
-        self._watches: list[Watch] = []
         self._unanswered: set[str] = set()
         self._reconnect_at = -math.inf
 
-    def add(self, origin: Origin, watch: Watch) -> None:
-        with self._lock:
-            self._watches.append(watch)
-        self._start(origin)
-
-    def _has_work(self) -> bool:
-        return bool(self._watches)
-
     def _work(self) -> None:
-        with self._lock:
-            watches = [watch for watch in self._watches if watch.is_wanted()]
-            self._watches = watches.copy()
+        watches = self._keep_wanted()
         now = time.monotonic()
         try:
             for work in {watch.work for watch in watches if watch.due_at <= now} - self._unanswered:

@@ -11,7 +11,7 @@ import os
 import sys
 import threading
 from collections.abc import Callable, Hashable
-from typing import Any, NamedTuple, Protocol, TypeVar
+from typing import Any, Generic, NamedTuple, Protocol, TypeVar
 
 from ._log import THREAD_PREFIX, warn_once
 
@@ -134,6 +134,37 @@ class Service(abc.ABC):
         if link:
             with contextlib.suppress(Exception):
                 link.close()
+
+
+class Listener(Protocol):
+    @property
+    def is_wanted(self) -> Callable[[], bool]: ...
+
+
+L = TypeVar("L", bound=Listener)
+
+
+class AskingService(Service, Generic[L]):
+    """Runs while a listener wants RabbitMQ's answers."""
+
+    def __init__(self, origin: Origin) -> None:
+        super().__init__(origin)
+        self._listeners: list[L] = []
+
+    def add(self, origin: Origin, listener: L) -> None:
+        with self._lock:
+            if listener not in self._listeners:
+                self._listeners.append(listener)
+        self._start(origin)
+
+    def _has_work(self) -> bool:
+        return bool(self._listeners)
+
+    def _keep_wanted(self) -> list[L]:
+        """Forgets the listeners that are no longer wanted, and returns the others."""
+        with self._lock:
+            self._listeners = [listener for listener in self._listeners if listener.is_wanted()]
+            return self._listeners.copy()
 
 
 def _end_inherited_greenlets() -> None:
