@@ -227,6 +227,19 @@ def the_worker_returns_to_the_intake_although_the_work_queue_is_missing(s):
     s.expect_unnoticed(worker)
 
 
+@_side_by_side
+def the_worker_returns_to_an_intake_that_it_may_consume_but_not_declare(s):
+    _declare(s)
+    worker = s.start_worker()
+    s.wait_short()
+    s.wire.guarded_queue = s.intake
+    s.close_marker()
+    s.wait_ordinary()
+    _run_from_both(s, worker, "a")
+    s.expect_balance()
+    s.expect_unnoticed(worker)
+
+
 def _stay_ordinary_until_permitted(s):
     worker = s.start_worker()
     s.wait_warning(worker, s.short)

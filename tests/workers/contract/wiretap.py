@@ -22,6 +22,7 @@ class Wiretap:
         self.sent, self.received = [], []  # from the workers' point of view
         self.swallows_probes = False  # they get no answer, as while the queue's node is down
         self.silent_queue = None  # likewise, for the declarations of this queue alone
+        self.guarded_queue = None  # its declarations get a 403, as on RabbitMQ 4.2.6 without the configure permission
         self.refuses_connections = False
         self.qos_delay = 0  # in seconds, as on a slow link
         self.n_connections = 0
@@ -104,6 +105,8 @@ class Wiretap:
                         continue
                     if method.NAME == "Queue.Declare" and method.queue == self.silent_queue:
                         continue
+                    if method.NAME == "Queue.Declare" and method.queue == self.guarded_queue:
+                        data = pika.frame.Method(channel, pika.spec.Queue.Declare(queue="amq.reserved", durable=True)).marshal()
                     if self.qos_delay and method.NAME == "Basic.Qos":
                         await asyncio.sleep(self.qos_delay)
                 writer.write(data)

@@ -40,10 +40,7 @@ class Shift {
     this.#lookout = lookout;
     this.#intake = new Search(session, pair.queue, {
       isWanted: () => pair.isWanted(),
-      onUsable: () => {
-        this.#lateSince = undefined;
-        pair.rejoinIntake();
-      },
+      onUsable: () => this.#rejoin(),
       onRefusal: (refusal) => this.#onIntakeRefusal(refusal),
     });
     lookout.add(this);
@@ -129,9 +126,16 @@ class Shift {
     this.#intake.start();
   }
 
-  /** @param {Refusal} refusal */
+  #rejoin() {
+    this.#intake.stop();
+    this.#lateSince = undefined;
+    this.#pair.rejoinIntake();
+  }
+
+  /** @param {Refusal} refusal a forbidden probe shows nothing, because on some versions it needs more permissions than a consumer */
   #onIntakeRefusal(refusal) {
     if (refusal.code === NOT_FOUND) this.#pair.endAsCancelled();
+    else if (refusal.code === ACCESS_REFUSED) this.#rejoin();
     else warnOnce(`cannot consume the queue '${this.#pair.queue}' again after the short role, and will keep trying`, refusal);
   }
 }

@@ -160,10 +160,14 @@ final class Shift implements Search.Seeker {
         });
     }
 
+    /** A forbidden probe shows nothing, because on some versions it needs more permissions than a consumer does. */
     @Override
     public void refused(Search search, Prober.Problem problem) {
         if (problem == Prober.Problem.MISSING) {
             twin.endAsCancelled();
+        } else if (problem == Prober.Problem.FORBIDDEN) {
+            search.stop();
+            usable(search);
         } else {
             Warnings.once("rejoin", search.queue, "Cannot consume the queue '" + search.queue
                 + "' again after the short role, and will keep trying. It " + problem.text + ".");
