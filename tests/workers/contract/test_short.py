@@ -240,6 +240,25 @@ def the_worker_returns_to_an_intake_that_it_may_consume_but_not_declare(s):
     s.expect_unnoticed(worker)
 
 
+@_side_by_side
+def an_intake_that_was_deleted_meanwhile_cancels_the_consumer_and_spares_the_channel(s):
+    _declare(s)
+    worker = s.start_worker()
+    s.wait_short()
+    s.channel.queue_delete(s.intake)
+    s.close_marker()
+    wait_until(lambda: sum(frame.method.consumer_tag == worker.tag for frame in s.wire.frames("Basic.Cancel")) == 2,
+               "the end of the consumer, after the cancel with which it has left the intake")
+    if s.driver.tells_of_cancels:
+        worker.wait_event("cancelled")
+    s.wait_consumers(work=0, short=0)
+    s.declare(s.intake)
+    worker.do("consume", s.intake)
+    _run_from_both(s, worker, "a")
+    s.wait_ordinary()
+    equal([event["consumer"] for event in worker.events("cancelled")], [worker.tag] * s.driver.tells_of_cancels, "the cancels")
+
+
 def _stay_ordinary_until_permitted(s):
     worker = s.start_worker()
     s.wait_warning(worker, s.short)

@@ -179,15 +179,6 @@ public class ShortLiveTest {
     }
 
     @Test
-    public void anIntakeThatWasDeletedMeanwhileCancelsTheConsumerAndSparesTheChannel() throws Exception {
-        startShort(null);
-        daemon.queueDelete(intake);
-        daemon.queueDelete(route.shortQueue);
-        expect("cancel");
-        assertEquals(0, channel.consumerCount(route.work));
-    }
-
-    @Test
     public void aGlobalPrefetchEndsTheShortRoleBeforeAQuorumIntakeWouldRefuseTheConsumer() throws Exception {
         startShort(QUORUM);
         channel.basicQos(5, true);

@@ -75,15 +75,6 @@ scenario('amqp-connection-manager, which NestJS uses, reconnects into the short 
   assert.deepEqual([s.bodies(), await s.consumers(s.short), await s.ready(s.work)], [['short'], 0, 1]);
 });
 
-scenario('an intake that was deleted meanwhile cancels the consumer, and spares the channel', async (s) => {
-  const channel = await s.openChannel();
-  await channel.consume(s.queue, s.collect);
-  await s.untilShort();
-  for (const queue of [s.queue, s.short]) await s.admin.deleteQueue(queue);
-  await until(() => s.got.length > 0);
-  assert.deepEqual([s.bodies(), (await channel.checkQueue(s.work)).consumerCount], [[null], 0]);
-});
-
 scenario('a global prefetch ends the short role before a quorum intake would refuse the consumer', async (s) => {
   await s.admin.deleteQueue(s.queue);
   await s.admin.assertQueue(s.queue, QUORUM);

@@ -102,7 +102,7 @@ class ShortRoles:
         if not can_be_short(intake, self.pairs[intake]):
             return None
         # The worker looks once a second, so it needs no news. Without a second connection it stays ordinary.
-        contact = Contact(self.origin, is_wanted, lambda: None, lambda _queue, on_answer: on_answer(_rules.MISSING))
+        contact = Contact(self.origin, is_wanted, lambda: None, lambda _queue, on_answer: on_answer(_rules.UNANSWERED))
         shift: Shift = Shift(intake, self.pairs[intake], contact, time.monotonic())
         self.shifts[intake] = shift
         shift.start()

@@ -259,7 +259,7 @@ class AiormqChannel(ChannelWrapper):
         self._release_soon()
         for tag in verdict.tags_to_requeue:
             await self._return_job(tag)
-        if verdict.is_overdue:  # aiormq tells the application of a cancel only by forgetting the consumer
+        if verdict.ends_consumer:  # aiormq tells the application of a cancel only by forgetting the consumer
             await self.basic_cancel(consumer.tag)
             return
         async with self._lock:

@@ -35,9 +35,11 @@ async def probe(connection: Any, queue: str, on_answer: Callable[[int], None]) -
         on_answer(_rules.USABLE)
     except aiormq.exceptions.ChannelAccessRefused:
         on_answer(_rules.FORBIDDEN)
+    except aiormq.exceptions.ChannelNotFoundEntity:
+        on_answer(_rules.MISSING)
     except (Exception, asyncio.CancelledError):
         if connection.is_opened:
-            on_answer(_rules.MISSING)
+            on_answer(_rules.UNANSWERED)
 
 
 async def count_waiting(connection: Any, queue: str, on_answer: Callable[[float], None]) -> None:

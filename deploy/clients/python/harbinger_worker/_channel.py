@@ -59,7 +59,7 @@ class Suspicion(NamedTuple):
 
 
 class Verdict(NamedTuple):
-    is_overdue: bool  # the application must hear that its consumer is cancelled
+    ends_consumer: bool  # the application must hear that its consumer is cancelled
     tags_to_requeue: list[int]
 
 
@@ -299,7 +299,13 @@ class ChannelWrapper(abc.ABC):
         return True
 
     def _judge_cancel(self, consumer: Consumer) -> Verdict:
-        """Nothing in a cancel says why it came. It was a timeout if the work queue has been there all along."""
+        """Nothing in a cancel says why it came. It was a timeout if the work queue has been there all along.
+
+        A consumer in the short role has missed the cancel of its deleted intake, so that ends it too.
+        """
+        if consumer.shift and consumer.shift.has_lost_intake and consumer.is_open and self._is_open():
+            consumer.shift.end_watch("return")
+            return self._end(consumer)
         suspicion, watch = consumer.suspicion, consumer.watch
         if not (suspicion and watch and watch.is_wanted() and (watch.has_failed or watch.is_usable)):
             return Verdict(False, [])
@@ -307,10 +313,13 @@ class ChannelWrapper(abc.ABC):
         if watch.has_failed:
             self._ledger.unpark(consumer)
             return Verdict(False, [])
-        is_overdue = bool(suspicion.shown_tags & self._ledger.shown_by(suspicion.twin_tag))
-        if is_overdue:
-            consumer.watch, consumer.pace, consumer.is_paused = None, None, True  # it gets no further twin or job
-        return Verdict(is_overdue, self._ledger.drop_parked(consumer))
+        if suspicion.shown_tags & self._ledger.shown_by(suspicion.twin_tag):
+            return self._end(consumer)
+        return Verdict(False, self._ledger.drop_parked(consumer))
+
+    def _end(self, consumer: Consumer) -> Verdict:
+        consumer.watch, consumer.pace, consumer.is_paused = None, None, True  # it gets no further twin or job
+        return Verdict(True, self._ledger.drop_parked(consumer))
 
     def _admits(self, queue: object, method: Any, properties: Any, *, auto_ack: bool = False) -> bool:
         """Restores a delivery from an intake, or notes that it is dead and returns False. The caller must then reject it.

@@ -348,7 +348,7 @@ class PikaChannel(ChannelWrapper):
 
     def _probe_in_place(self, work: str, on_answer: Callable[[int], None]) -> None:
         if not self._ask_in_place(probe, work, on_answer):
-            on_answer(_rules.MISSING)
+            on_answer(_rules.UNANSWERED)
 
     def _count(self, work: str, on_answer: Callable[[float], None]) -> None:
         if not self._ask_in_place(count_waiting, work, on_answer):
@@ -374,8 +374,8 @@ class PikaChannel(ChannelWrapper):
         verdict = self._judge_cancel(consumer)
         for tag in verdict.tags_to_requeue:
             self._plain.basic_nack(self._channel, tag, False, True)  # unlike a reject, it does not count as a failed delivery
-        if verdict.is_overdue:
-            self._cancel_overdue(consumer)
+        if verdict.ends_consumer:
+            self._end_as_cancelled(consumer)
         self._release_soon()
         move = self._next_move(consumer)
         if move.leaves_intake:  # pika keeps the tag, so it passes on the deliveries that are on their way
@@ -393,8 +393,8 @@ class PikaChannel(ChannelWrapper):
         with self._next_prefetch(prefetch):
             self._channel._rpc(pika.spec.Basic.Consume(queue=queue, consumer_tag=tag, nowait=True, arguments=arguments))
 
-    def _cancel_overdue(self, consumer: Consumer) -> None:
-        """Ends the consumer at RabbitMQ, and then hands pika the frame that RabbitMQ sends at a timeout."""
+    def _end_as_cancelled(self, consumer: Consumer) -> None:
+        """Ends the consumer at RabbitMQ, and then hands pika the frame with which RabbitMQ cancels one."""
         channel, cancel = self._channel, pika.spec.Basic.Cancel
 
         def on_cancelled(_frame: Any) -> None:

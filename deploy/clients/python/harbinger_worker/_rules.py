@@ -12,6 +12,7 @@ from ._ledger import Report
 # A passive declare comes first, because only that notices that a classic queue's node is down.
 PROBE_ARGUMENTS = {"x-priority": "harbinger-probe"}
 FORBIDDEN, MISSING, USABLE = 403, 404, 406
+UNANSWERED = 0  # in place of a reply code, if a probe has ended without one
 # A quorum queue cancels its consumers before its deletion is complete. Until then it passes a probe, but a twin would close the
 # connection. So after such a cancel, this many successful probes are ignored, unless one fails first.
 DOUBTED_PROBES = 5

@@ -94,11 +94,12 @@ class Shift:
 
         A forbidden probe shows nothing, because on some versions it needs more permissions than a consumer does.
         """
-        code = self.watch("return", self.queue).code
-        if code == _rules.MISSING:
-            warn_once("intake", self.queue, f"the queue '{self.queue}' has gone while this worker took only short jobs. "
-                                            "The worker consumes it again when it is back.")
-        return code in (_rules.USABLE, _rules.FORBIDDEN)
+        return self.watch("return", self.queue).code in (_rules.USABLE, _rules.FORBIDDEN)
+
+    @property
+    def has_lost_intake(self) -> bool:
+        """Whether the probe of finds_intake() has shown that the queue is gone."""
+        return "return" in self._watches and self._watches["return"].code == _rules.MISSING
 
     def rejoin(self) -> None:
         """The caller is about to consume the intake again."""
