@@ -190,6 +190,22 @@ def no_start_cancel_or_reconnect_in_a_backlog_takes_a_long_job(s):
     s.wait_consumers(intake=0, work=0, short=0)
 
 
+@_side_by_side
+def a_global_prefetch_ends_the_short_role_before_a_quorum_intake_would_refuse_the_consumer(s):
+    s.enter_context(harness.permitted("global_qos"))
+    _declare(s, QUORUM)
+    worker = s.start_worker()
+    s.wait_short()
+    worker.do("qos", 5, "global")
+    s.wait_consumers(intake=1, short=0)
+    s.wait_warning(worker, s.intake)
+    s.send("a")
+    worker.finish("a")
+    s.expect_unnoticed(worker)
+    equal([frame.method.global_qos for frame in s.wire.frames("Basic.Qos") if frame.connection == 0][-1], True,
+          "whether the latest prefetch is the global one, which a later one would lift")
+
+
 # --- queues that are missing, forbidden or silent ---
 
 @_side_by_side

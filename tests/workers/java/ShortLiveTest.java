@@ -1,7 +1,6 @@
 package harbinger.worker;
 
 import static org.junit.Assert.assertEquals;
-import static org.junit.Assert.assertTrue;
 
 import com.rabbitmq.client.AMQP;
 import com.rabbitmq.client.Channel;
@@ -27,8 +26,6 @@ import org.junit.rules.Timeout;
 
 /** What is particular to the Java client in the short role. Deleting the short queue is the quickest way out of that role. */
 public class ShortLiveTest {
-    private static final Map<String, Object> QUORUM = Map.of("x-queue-type", "quorum");
-
     @Rule
     public final Timeout timeout = Timeout.seconds(60);
 
@@ -57,7 +54,7 @@ public class ShortLiveTest {
         });
         daemon = plain.newConnection().createChannel();
         daemon.confirmSelect();
-        for (String queue : List.of(route.work, route.shortQueue, route.marker)) {
+        for (String queue : List.of(intake, route.work, route.shortQueue, route.marker)) {
             daemon.queueDeclare(queue, true, false, false, null);
         }
         daemon.basicConsume(route.marker, new DefaultConsumer(daemon));
@@ -110,8 +107,7 @@ public class ShortLiveTest {
         expect("consume-ok");
     }
 
-    private void startShort(Map<String, Object> intakeArguments) throws Exception {
-        daemon.queueDeclare(intake, true, false, false, intakeArguments);
+    private void startShort() throws Exception {
         consume();
         waitForShortRole();
     }
@@ -146,7 +142,7 @@ public class ShortLiveTest {
 
     @Test
     public void theApplicationHearsOfItsOwnCallsButOfNoChangeOfRole() throws Exception {
-        startShort(null);
+        startShort();
         send(route.shortQueue, "job");
         expect("job");
         channel.basicRecover();
@@ -161,7 +157,7 @@ public class ShortLiveTest {
 
     @Test
     public void theShortRoleOutlastsARecoveryAndEndsWithACancelOrAClose() throws Exception {
-        startShort(null);
+        startShort();
         send(route.work, "long");
         sockets.get(0).close();
         expect("shutdown", "consume-ok");
@@ -176,14 +172,5 @@ public class ShortLiveTest {
         expect("shutdown");
         waitUntil(() -> sockets.stream().allMatch(Socket::isClosed));
         assertEquals(1, daemon.messageCount(route.work));
-    }
-
-    @Test
-    public void aGlobalPrefetchEndsTheShortRoleBeforeAQuorumIntakeWouldRefuseTheConsumer() throws Exception {
-        startShort(QUORUM);
-        channel.basicQos(5, true);
-        assertEquals(0, daemon.consumerCount(route.shortQueue));
-        run(intake);
-        assertTrue(channel.isOpen());
     }
 }

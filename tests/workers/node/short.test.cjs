@@ -8,8 +8,6 @@ const { promisify } = require('node:util');
 const { instrument } = require('../../../deploy/clients/node');
 const { BROKER, LIMIT_MS, until, withScene } = require('./scene.cjs');
 
-const QUORUM = { arguments: { 'x-queue-type': 'quorum' } };
-
 /** The marker is open. */
 function scenario(name, play) {
   test(name, { timeout: 2 * LIMIT_MS }, (context) => withScene(async (s) => {
@@ -23,11 +21,6 @@ function scenario(name, play) {
       collect: (message) => got.push(message),
       bodies: () => got.map((message) => message && String(message.content)),
       untilShort: () => until(async () => await s.consumers(short) === 1 && await s.consumers(s.queue) + await s.consumers(s.work) === 0),
-      async openChannel() {
-        const connection = await require('amqplib').connect(BROKER, { noDelay: true });
-        context.after(() => connection.close());
-        return connection.createChannel();
-      },
     }, context);
     for (const queue of [short, marker]) await s.admin.deleteQueue(queue);
   }));
@@ -73,18 +66,6 @@ scenario('amqp-connection-manager, which NestJS uses, reconnects into the short 
   await s.untilShort();
   await cancel();
   assert.deepEqual([s.bodies(), await s.consumers(s.short), await s.ready(s.work)], [['short'], 0, 1]);
-});
-
-scenario('a global prefetch ends the short role before a quorum intake would refuse the consumer', async (s) => {
-  await s.admin.deleteQueue(s.queue);
-  await s.admin.assertQueue(s.queue, QUORUM);
-  const channel = await s.openChannel();
-  await channel.consume(s.queue, s.collect);
-  await s.untilShort();
-  await channel.prefetch(5, true);
-  await s.send(s.queue, 'long');
-  await until(() => s.got.length > 0);
-  assert.deepEqual([s.bodies(), await s.consumers(s.short)], [['long'], 0]);
 });
 
 scenario('a process exits by itself once it has closed its connection in the short role', async (s) => {

@@ -70,6 +70,8 @@ class AiormqChannel(ChannelWrapper):
 
     async def basic_qos(self, *, prefetch_count: int | None = None, global_: bool = False, **options: Any) -> Any:
         async with self._lock:
+            for move, consumer in self._moves_before_qos(prefetch_count or 0, global_):
+                await self._make(move, consumer)
             reply = await self._plain.basic_qos(self._channel, prefetch_count=prefetch_count, global_=global_, **options)
             self._note_qos(prefetch_count or 0, global_)
             return reply

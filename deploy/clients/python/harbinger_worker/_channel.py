@@ -7,7 +7,7 @@ import math
 import time
 import uuid
 import weakref
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from . import _aside, _libraries, _patch, _restore, _rules, _unlisted
@@ -255,6 +255,16 @@ class ChannelWrapper(abc.ABC):
         has_new_twin = self._claim_twin(consumer)
         rejoins = shift is not None and shift.is_returning and self._ends_return(consumer, shift, now)
         return Move(False, has_new_twin, old_tag if old_tag != consumer.twin_tag else None, rejoins)
+
+    def _moves_before_qos(self, prefetch: int, is_global: bool) -> Iterator[tuple[Move, Consumer]]:
+        """A global prefetch ends the short role at once, because a quorum intake would refuse the consumer afterwards."""
+        for consumer in list(self._consumers.values()) if is_global and prefetch and self._is_open() else ():
+            if consumer.shift and consumer.shift.has_left and consumer.is_open and not consumer.is_paused:
+                consumer.shift.rejoin()
+                old_tag = None
+                if _is_short_twin(consumer.twin_tag):
+                    old_tag, consumer.twin_tag = consumer.twin_tag, None
+                yield Move(old_twin=old_tag, rejoins_intake=True), consumer
 
     def _may_leave(self, consumer: Consumer) -> bool:
         """A quorum intake counts a cancelled consumer until its jobs are settled, and so would have one worker too many."""

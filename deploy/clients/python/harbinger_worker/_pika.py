@@ -23,7 +23,7 @@ from pika.channel import Channel
 from pika.connection import Connection
 
 from . import _log, _patch, _rules
-from ._channel import ChannelWrapper, Consumer, check_consumers, is_twin
+from ._channel import ChannelWrapper, Consumer, Move, check_consumers, is_twin
 from ._pika_link import PikaOrigin, count_waiting, probe
 from ._settings import Settings
 
@@ -171,6 +171,8 @@ class PikaChannel(ChannelWrapper):
         self._plain.add_on_cancel_callback(self._channel, unless_twin)
 
     def basic_qos(self, prefetch_size: int = 0, prefetch_count: int = 0, global_qos: bool = False, callback: Any = None) -> None:
+        for move, consumer in self._moves_before_qos(prefetch_count, global_qos):
+            self._make(move, consumer)
         self._plain.basic_qos(self._channel, prefetch_size, prefetch_count, global_qos, callback)
         self._note_qos(prefetch_count, global_qos)
 
@@ -377,7 +379,9 @@ class PikaChannel(ChannelWrapper):
         if verdict.ends_consumer:
             self._end_as_cancelled(consumer)
         self._release_soon()
-        move = self._next_move(consumer)
+        self._make(self._next_move(consumer), consumer)
+
+    def _make(self, move: Move, consumer: Consumer) -> None:
         if move.leaves_intake:  # pika keeps the tag, so it passes on the deliveries that are on their way
             self._channel._rpc(pika.spec.Basic.Cancel(consumer_tag=consumer.tag, nowait=True))
         if move.has_new_twin:

@@ -104,7 +104,7 @@ class Shift:
     def rejoin(self) -> None:
         """The caller is about to consume the intake again."""
         self.end_watch("return")
-        self.has_left = False
+        self.is_short = self.has_left = False
 
     def watch(self, purpose: str, queue: str, doubts: int = 0) -> Watch:
         """Returns the probes for this purpose. The first call starts them, and they go on until end_watch()."""
