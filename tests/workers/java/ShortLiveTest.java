@@ -16,6 +16,7 @@ import java.util.Map;
 import java.util.UUID;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.LinkedBlockingQueue;
 import org.junit.After;
@@ -34,6 +35,8 @@ public class ShortLiveTest {
     /** The names of the application's callbacks, and the bodies of its jobs. */
     private final BlockingQueue<String> heard = new LinkedBlockingQueue<>();
     private final List<Socket> sockets = new CopyOnWriteArrayList<>();
+    /** The handler of the job "blocking" waits for this. */
+    private final CompletableFuture<Void> gate = new CompletableFuture<>();
     private Channel daemon;
     private Connection connection;
     private Channel channel;
@@ -57,7 +60,7 @@ public class ShortLiveTest {
         for (String queue : List.of(intake, route.work, route.shortQueue, route.marker)) {
             daemon.queueDeclare(queue, true, false, false, null);
         }
-        daemon.basicConsume(route.marker, new DefaultConsumer(daemon));
+        openMarker();
         connection = factory.newConnection();
         channel = connection.createChannel();
         channel.basicQos(2);
@@ -65,11 +68,16 @@ public class ShortLiveTest {
 
     @After
     public void delete() throws Exception {
+        gate.complete(null);
         connection.abort();
         for (String queue : List.of(intake, route.work, route.shortQueue, route.marker)) {
             daemon.queueDelete(queue);
         }
         daemon.getConnection().close();
+    }
+
+    private void openMarker() throws Exception {
+        daemon.basicConsume(route.marker, false, route.marker, new DefaultConsumer(daemon));
     }
 
     private void consume() throws Exception {
@@ -81,7 +89,11 @@ public class ShortLiveTest {
 
             @Override
             public void handleDelivery(String tag, Envelope envelope, AMQP.BasicProperties properties, byte[] body) {
-                heard.add(new String(body, StandardCharsets.UTF_8) + " " + tag);
+                String job = new String(body, StandardCharsets.UTF_8);
+                heard.add(job + " " + tag);
+                if (job.equals("blocking")) {
+                    gate.join();
+                }
             }
 
             @Override
@@ -172,5 +184,23 @@ public class ShortLiveTest {
         expect("shutdown");
         waitUntil(() -> sockets.stream().allMatch(Socket::isClosed));
         assertEquals(1, daemon.messageCount(route.work));
+    }
+
+    /** A quorum intake counts the cancelled consumer until that job is settled, so the work queue needs its twin. */
+    @Test
+    public void aJobFromTheIntakeThatHasWaitedBehindTheHandlerBringsTheTwinBack() throws Exception {
+        daemon.basicCancel(route.marker);
+        consume();
+        send(route.work, "blocking");
+        expect("blocking");
+        send(intake, "unseen");
+        waitUntil(() -> daemon.messageCount(intake) == 0);
+        openMarker();
+        waitForShortRole();
+        gate.complete(null);
+        expect("unseen");
+        waitUntil(() -> daemon.consumerCount(route.work) == 1);
+        channel.basicAck(0, true);
+        waitForShortRole();
     }
 }

@@ -106,6 +106,9 @@ final class PairedConsumer extends SerialConsumer {
         facts.messageId = properties.getMessageId() == null ? properties.getCorrelationId() : properties.getMessageId();
         session.dispatch(() -> {
             session.ledger.arrive(current.account, tag, facts, handler, System.nanoTime());
+            if (facts.twinTag == null && current.isShort()) {
+                current.shift.followLater();
+            }
             current.returns.tend();
             session.refuseUnlessBusy();
             if (current.isCancelled()) {

@@ -12,6 +12,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
  *
  * <p>Both steps towards the short role wait until no job from the intake is unsettled. Until then a quorum queue counts a
  * cancelled consumer, and on RabbitMQ 3.10 it would deliver those jobs once more to a consumer that rejoins with the same tag.
+ * The client can keep such a job out of sight behind a running handler. When it appears, the twin returns to the work queue.
  */
 final class Shift implements Search.Seeker {
     /** RabbitMQ can take a minute to answer while the work queue's node is down. */
@@ -91,7 +92,7 @@ final class Shift implements Search.Seeker {
     /** After RabbitMQ has cancelled a twin, the worker is ordinary until the probes have told why. */
     private boolean seeksShort() {
         return role.isShort(System.nanoTime()) && !twin.work.isDoubting() && !twin.shortQueue.isDoubting()
-            && !owner.state.hasGlobalPrefetch();
+            && !owner.state.hasGlobalPrefetch() && !(twin.isShort() && twin.session.ledger.hasJobFromIntake(twin.account));
     }
 
     private void approach() throws IOException {
