@@ -28,7 +28,7 @@
  * A new consumer's first window is limited by what other consumers of its queue have shown, or a worker that starts with a long job
  * would collect the backlog. Other queues do not count, because different workers often share a user, client and prefetch.
  *
- * The inference has limits. docs/proxy.md names the workers that it never recognises reliably. Besides those:
+ * The inference has limits. harbingerd(8) names the workers that it never recognises reliably. Besides those:
  *
  *   - While a worker that gathers batches, acks in order or sleeps is being recognised, it can lose about ten seconds of work, or a
  *     few batches or pauses. Of 400 simulated workers with random mixes of these habits, at most 8 fall below 0.95 of their

@@ -311,7 +311,7 @@ static struct model_worker draw_worker(uint64_t seed)
     return m;
 }
 
-/* Some of the drawn workers are beyond the limits in docs/proxy.md, or finish too soon to make up for the time that
+/* Some of the drawn workers are beyond the limits in harbingerd(8), or finish too soon to make up for the time that
  * it takes to recognise them. */
 START_TEST(nearly_all_drawn_workers_keep_their_throughput)
 {
