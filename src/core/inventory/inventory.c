@@ -268,10 +268,10 @@ static bool ran_at(const struct recorded_job *j, mono_t at)
 struct walk {
     struct inventory *inv;
     const struct inventory_order *order;
-    /* Of the jobs that may be in the work queue, so many at the head of each lane may have begun, and this share of those counts as
-     * waiting. `lengths` has the lanes' n_queued from the previous walk. */
+    /* Of the jobs that may be in the work queue, so many at the head of each lane in each queue may have begun, and this share of those
+     * counts as waiting. `lengths` has the lanes' n_queued from the previous walk. */
     double n_head, share;
-    uint32_t lengths[INVENTORY_LANES];
+    uint32_t lengths[INVENTORY_LANES][INVENTORY_QUEUES];
     double n_left; /* so many of the others count as waiting too */
     bool trusts_passed;
     bool is_settled; /* no further job may have begun */
@@ -292,7 +292,7 @@ static struct inventory_lane *lane_of(const struct walk *w, const struct recorde
             return l;
     inv->has_more_lanes = inv->has_more_lanes || inv->n_lanes == INVENTORY_LANES;
     if (!inv->has_more_lanes)
-        inv->lanes[inv->n_lanes++] = (struct inventory_lane){place, MONO_NEVER};
+        inv->lanes[inv->n_lanes++] = (struct inventory_lane){place, {MONO_NEVER, MONO_NEVER}};
     return &inv->lanes[inv->n_lanes - 1];
 }
 
@@ -305,13 +305,13 @@ static mono_t drained_by(const struct recorded_job *j)
                : MONO_NEVER;
 }
 
-static mono_t passed_by(const struct walk *w, const struct inventory_lane *own)
+static mono_t passed_by(const struct walk *w, const struct inventory_lane *own, size_t queue)
 {
     mono_t at = MONO_NEVER;
     FOR_EACH_LANE (l, w->inv)
         if (!w->inv->has_more_lanes &&
             (l == own || (l->place > own->place && !w->order->takes_turns)))
-            at = mono_min(at, l->ended_at);
+            at = mono_min(at, l->ended_at[queue]);
     return at;
 }
 
@@ -359,12 +359,14 @@ static void add_open(struct walk *w, const struct recorded_job *j)
     struct inventory_kind *kind = kind_of(inv, waits_key(inv->waits, j));
     struct inventory_lane *lane = lane_of(w, j);
     double its_value_ms = recorded_value_ms(inv, j), own_ms = kind != NULL ? kind->own_ms : -1;
-    mono_t passed_at = passed_by(w, lane), left_at = mono_min(drained_by(j), passed_at);
+    size_t queue = j->is_in_short_queue;
+    mono_t passed_at = passed_by(w, lane, queue), left_at = mono_min(drained_by(j), passed_at);
     if (is_given_up(inv, j, left_at, fmax(own_ms, its_value_ms)))
         return;
     bool has_left = left_at != MONO_NEVER;
-    lane->n_queued += !has_left;
-    bool is_sure = !has_left && without(w->lengths[lane - inv->lanes], lane->n_queued) >= w->n_head;
+    lane->n_queued[queue] += !has_left;
+    double n_ahead = (double)without(w->lengths[lane - inv->lanes][queue], lane->n_queued[queue]);
+    bool is_sure = !has_left && n_ahead >= w->n_head;
     double weight = has_left ? weigh_left(w, passed_at) : is_sure ? 1 : w->share;
     bool has_expired = expiry_of(j) <= inv->now;
     inv->has_expired = inv->has_expired || (has_expired && weight > 0);
@@ -400,8 +402,8 @@ static void walk_record(struct walk *w)
             add_open(w, j);
         if (j->state != RECORDED_FINISHED && j->state != RECORDED_FAILED)
             continue;
-        struct inventory_lane *lane = lane_of(w, j);
-        lane->ended_at = mono_min(lane->ended_at, j->ended_at);
+        mono_t *ended_at = &lane_of(w, j)->ended_at[j->is_in_short_queue];
+        *ended_at = mono_min(*ended_at, j->ended_at);
         inv->unreported.n_ended_since += j->ended_at > w->order->counted_at;
     }
 }
@@ -455,10 +457,11 @@ void inventory_line_up(struct inventory *inv, const struct inventory_order *orde
                      .n_left = line.trusts_left ? fmax(line.n_waiting - n_queued, 0) : 0,
                      .trusts_passed = line.trusts_passed,
                      .is_settled = line.n_fewer <= 0};
-    FOR_EACH_LANE (l, inv) {
-        w.lengths[l - inv->lanes] = l->n_queued;
-        n_in_heads += fmin(l->n_queued, w.n_head);
-    }
+    FOR_EACH_LANE (l, inv)
+        for (size_t queue = 0; queue < INVENTORY_QUEUES; queue++) {
+            w.lengths[l - inv->lanes][queue] = l->n_queued[queue];
+            n_in_heads += fmin(l->n_queued[queue], w.n_head);
+        }
     w.share = n_in_heads > n_begun + ROUNDING ? 1 - n_begun / n_in_heads : 0;
     walk_record(&w);
     inv->unreported.n_begun = n_begun;

@@ -13,6 +13,8 @@
 #include "core/waits/waits.h"
 
 enum { INVENTORY_KINDS = 512, INVENTORY_RUNNING = 100, INVENTORY_LANES = 64 };
+/* The work queue and the short queue, indexed by a recorded job's is_in_short_queue. */
+enum { INVENTORY_QUEUES = 2 };
 
 #define INVENTORY_NO_LIMIT UINT32_MAX
 /* By then most reports of the jobs that ran at a moment have come. */
@@ -100,12 +102,13 @@ struct inventory_order {
     mono_t counted_at; /* its ready jobs */
 };
 
-/* The jobs of one place in the work queue, which serves them in their order. Only inventory.c uses it. */
+/* The jobs of one place. The work queue and the short queue each serve their own in their order, but neither waits for the other. The
+ * work is summed over both, because a job goes where it will start first. Only inventory.c uses it. */
 struct inventory_lane {
     int place;
-    mono_t ended_at;   /* the first end of a job that a walk has met, or MONO_NEVER */
-    double work_ms;    /* of the waiting jobs that it has met */
-    uint32_t n_queued; /* the jobs that it has met, and that may still be in the work queue */
+    mono_t ended_at[INVENTORY_QUEUES];   /* the first end that a walk has met, or MONO_NEVER */
+    uint32_t n_queued[INVENTORY_QUEUES]; /* the jobs that it has met, and that may still be there */
+    double work_ms;                      /* of the waiting jobs that it has met */
 };
 
 /* The forwarded jobs without a report that have not been added as running. */

@@ -544,6 +544,52 @@ START_TEST(the_jobs_that_have_begun_are_the_first_of_their_lane)
 }
 END_TEST
 
+static void forward_flood(const char *name, bool is_in_short_queue, mono_t now)
+{
+    struct waits_arrival a = {
+        .key = key_for(name), .at = now, .is_in_short_queue = is_in_short_queue};
+    for (int i = 0; i < 20; i++)
+        waits_arrived(w, &a, now);
+}
+
+/* A flood spreads over both queues, and one of them serves its first job while the other's workers are busy. */
+START_TEST(a_job_passes_only_those_of_its_own_queue)
+{
+    for (int older_are_in_short_queue = 0; older_are_in_short_queue <= 1;
+         older_are_in_short_queue++) {
+        begin();
+        teach("mail", 40, 20);
+        teach("code", 40, 20);
+        forward_flood("mail", older_are_in_short_queue, AT(10));
+        forward_flood("code", !older_are_in_short_queue, AT(11));
+        waits_finished(w, 21, 40, AT(12));
+        waits_tick(w, 39, 0, AT(100));
+        line_up(39, with_slots(2));
+        EXPECT_RIGHT(figures_of("code")->waiting, 19);
+        ck_assert_int_eq(inventory_oldest_at(&inv), AT(10));
+        EXPECT_RIGHT(figures_of("mail")->waiting, 20);
+        waits_finished(w, 5, 40, AT(13));
+        line_up(34, with_slots(2));
+        EXPECT_RIGHT(figures_of("mail")->waiting, 15);
+        end();
+    }
+}
+END_TEST
+
+START_TEST(the_jobs_that_have_begun_may_be_the_first_of_either_queue)
+{
+    begin();
+    teach("mail", 40, 20);
+    teach("code", 40, 20);
+    forward_flood("mail", false, AT(90));
+    forward_flood("code", true, AT(91));
+    line_up(30, with_slots(10));
+    EXPECT(figures_of("mail")->waiting, FIGURE_AT_MOST, 20, FIGURE_INSIDE_WORKERS);
+    EXPECT(figures_of("code")->waiting, FIGURE_AT_MOST, 20, FIGURE_INSIDE_WORKERS);
+    end();
+}
+END_TEST
+
 START_TEST(a_few_durations_give_only_a_bound_for_many_jobs)
 {
     begin();
@@ -693,6 +739,8 @@ Suite *suite(void)
         a_few_jobs_of_a_kind_with_a_wide_spread_have_only_a_bound,
         a_small_kind_has_only_a_bound_if_its_jobs_may_have_just_begun,
         the_jobs_that_have_begun_are_the_first_of_their_lane,
+        the_jobs_that_have_begun_may_be_the_first_of_either_queue,
+        a_job_passes_only_those_of_its_own_queue,
         a_few_durations_give_only_a_bound_for_many_jobs,
         a_backlog_may_be_done_sooner_if_its_jobs_can_expire_by_then,
         a_kind_is_done_when_its_last_job_has_had_its_turn,
