@@ -15,16 +15,16 @@ import product  # noqa: E402
 import topology  # noqa: E402
 from harness import equal  # noqa: E402
 from release import FOLDER, assert_read_as_before, document  # noqa: E402
-from topology import DEAD, INTAKE, PARKED, REPORTS, WORK  # noqa: E402
+from topology import DEAD, INTAKE, PARKED, REPORTS, SHORT, SHORT_MARKER, WORK  # noqa: E402
 
 LEVELS_PER_BAND = 3  # in the work queue of 0.4.0, each priority of the producers has a band
 
 
-def _through_the_package():
+def _through_the_package(only=""):
     """The next job as a handler gets it."""
     paths = f"{harness.ROOT}/deploy/clients/python:{harness.ROOT}/tests/lib"
     return json.loads(product.run(sys.executable, "-B", FOLDER / "worker.py", harness.AMQP, INTAKE, WORK, REPORTS,
-                                  env={"PYTHONPATH": paths}))
+                                  env={"PYTHONPATH": paths, "HARBINGER_WORKER_ONLY": only}))
 
 
 def the_package_gives_a_forwarded_job_to_the_handler_as_its_producer_sent_it():
@@ -68,6 +68,47 @@ def each_work_queue_is_accepted_and_its_job_is_restored():
             job = topology.only_job(channel, INTAKE)
         equal((job["routing_key"], job["properties"]["priority"], job["properties"]["headers"]["attempt"], job["body"]),
               ("mail.send", priority, 7, "job"), f"the job of {release}, {setup}")
+
+
+def _job_in_short_queue():
+    return topology.left_by("short-version-1", "classic", "forwarded")
+
+
+def a_short_worker_takes_the_job_that_was_left_in_its_queue():
+    """No daemon runs, so the marker is closed."""
+    with _job_in_short_queue():
+        assert_read_as_before("rabbitmq/short-version-1, forwarded", _through_the_package(only="short"))
+
+
+def a_job_that_was_left_in_the_short_queue_is_moved_on():
+    with _job_in_short_queue() as channel:
+        with product.daemon(), topology.worker(WORK) as take:
+            take("basic_nack")
+        harness.wait_until(lambda: harness.ready_count(channel, WORK), what="the job in the work queue")
+        equal(harness.ready_count(channel, SHORT), 0, "the jobs in the short queue")
+        assert_read_as_before("rabbitmq/short-version-1, forwarded", _through_the_package())
+
+
+def a_job_that_was_left_in_the_short_queue_is_restored():
+    with _job_in_short_queue() as channel:
+        product.command("work", "restore")
+        job = topology.only_job(channel, INTAKE)
+    equal((job["routing_key"], job["properties"]["priority"], job["properties"]["headers"]["attempt"], job["body"]),
+          ("mail.send", 1, 7, "job"))
+
+
+def the_short_queue_is_accepted_and_its_marker_is_opened():
+    status = {"x-harbinger-worker": json.dumps({"name": "short", "queues": [{"queue": INTAKE, "slots": 1, "only": "short"}]})}
+    reports = json.dumps([{"key": "shop/mail", "duration_ms": 40}, {"key": "shop/export", "duration_ms": 60_000}] * 20)
+    with topology.left_by("short-version-1", "classic") as channel, product.daemon({"mode": "predictive"}) as daemon:
+        def is_open():
+            channel.basic_publish(REPORTS, "", b"[]", pika.BasicProperties(expiration="5000", headers=status))
+            return channel.queue_declare(SHORT_MARKER, passive=True).method.consumer_count
+
+        with topology.worker(WORK), topology.worker(SHORT):
+            harness.wait_until(lambda: daemon.status()["reports"]["consuming"], what="the consumer of the reports")
+            channel.basic_publish(REPORTS, "", reports)
+            harness.wait_until(is_open, what=lambda: f"an open marker: {daemon.status()['work']}")
 
 
 def the_report_of_a_job_that_waited_during_the_upgrade_is_learned():

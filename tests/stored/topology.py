@@ -8,6 +8,7 @@ import harness
 from release import OWN, document
 
 INTAKE, WORK, PARKED, REPORTS, DEAD = (f"{OWN}.{role}" for role in ("intake", "work", "parked", "reports", "dead"))
+SHORT, SHORT_MARKER = f"{WORK}.only-short", f"{WORK}.only-short.open"
 PAUSED_INTAKE, PAUSED_KIND = "compat.paused", "Billing::InvoiceJob.monthly"  # 0.4.0's markers have a hash of this name
 
 
