@@ -1,16 +1,23 @@
 """The daemon's side of a short worker, on a real RabbitMQ. The simulation covers the timing and the faults.
 
 Plain consumers play the workers, a thread sends the short worker's status, and reports teach the daemon, so no duration decides.
+Only the test of the permissions runs the package, whose own questions need some of them.
 """
 import contextlib
 import json
 import pathlib
+import re
+import shlex
+import subprocess
+import sys
+import tempfile
 import threading
 import uuid
 
 import pika
 
-from rig import CLASSIC, INTAKE, WORK, Application, equal, forwarded_kinds, harness, side_by_side, wait_until
+from rig import (CLASSIC, INTAKE, WORK, Application, Puppet, drivers, equal, forwarded_kinds, harness, packaged, side_by_side,
+                 wait_until)
 
 SHORT = f"{WORK}.only-short"
 MARKER = f"{SHORT}.open"
@@ -42,12 +49,14 @@ def _statuses(app):
         thread.join()
 
 
-def _short(app):
-    return app.daemon.status()["work"].get("short") or {}
+def _short(app, daemon=None):
+    return (daemon or app.daemon).status()["work"].get("short") or {}
 
 
 def _await_short(app, **wanted):
-    wait_until(lambda: wanted.items() <= _short(app).items(), what=lambda: f"{wanted} in {_short(app)}: {app.daemon.log()}")
+    for daemon in app.daemons:
+        wait_until(lambda: wanted.items() <= _short(app, daemon).items(),
+                   what=lambda: f"{wanted} in {_short(app, daemon)}: {daemon.log()}")
 
 
 def _await_marker(app, n_daemons):
@@ -55,21 +64,23 @@ def _await_marker(app, n_daemons):
                what=f"{n_daemons} consumers of the marker")
 
 
-def _errors(app):
-    """The channel errors in the vhost. An error of its own shows that RabbitMQ has written all before it."""
+def _errors(app, about="only-short"):
+    """The channel errors in the vhost with this text. An error of its own shows that RabbitMQ has written all before it."""
     mark = f"mark.{uuid.uuid4().hex}"
     with contextlib.suppress(pika.exceptions.ChannelClosedByBroker):
         app.v.connection.channel().queue_declare(mark, passive=True)
     lines = wait_until(lambda: mark in (text := LOG.read_text(errors="replace")) and text, what="the mark").splitlines()
     return [line for before, line in zip(lines, lines[1:])
-            if "caused a channel exception" in line and app.v.name in before and "only-short" in line]
+            if "caused a channel exception" in line and app.v.name in before and about in line]
 
 
-def _start(app, is_managed):
+def _start(app, is_managed, n_replicas=1):
     """Returns the ordinary worker. It consumes only the work queue, so that it takes no job before the daemon does."""
     app.declare_intake()
     app.v.channel.queue_bind(INTAKE, "amq.topic", "order.*")
-    app.start_daemon(is_managed=is_managed)
+    for _ in range(n_replicas):
+        app.start_daemon(is_managed=is_managed)
+    app.await_replicas()
     worker = app.start_worker(WORK)
     app.teach(DURATIONS)
     return worker
@@ -187,6 +198,85 @@ def _replaces_a_deleted_queue(kind):
         wait_until(lambda: SHORT in app.v.queues() and _short(app)["open"], what=app.daemon.log)
 
 
+def _outlasts_a_replica(kind):
+    with Application(kind=kind) as app, contextlib.ExitStack() as stack:
+        ordinary = _start(app, is_managed=False, n_replicas=2)
+        short = _open(app, stack)
+        _await_marker(app, 2)
+        wait_until(lambda: all(status["work"]["waiting"] == 1 for status in app.statuses()), what=app.statuses)
+
+        def have_both_sent():
+            """RabbitMQ decides which replica gets a job."""
+            app.publish(["mail"], type="mail")
+            short.work(1)
+            return all(_short(app, daemon)["confirmed"] for daemon in app.daemons)
+        wait_until(have_both_sent, what=app.statuses)
+        app.publish(["a", "b", "c", "d"], type="mail")
+        _await_short(app, waiting=3)
+
+        app.stop_daemon(app.daemon)
+        _await_marker(app, 1)
+        equal(sorted(short.work(4)), [b"a", b"b", b"c", b"d"])
+        _await_short(app, waiting=0, moved=0, open=True)
+        app.publish(["e", "f"], type="mail")
+        equal(short.take().body, b"e")
+        short.close()
+        _await_short(app, moved=2)
+        equal(sorted(ordinary.work(4)), [b"e", b"f", b"long 1", b"long 2"])
+        equal([app.v.depth(queue) for queue in (INTAKE, WORK, SHORT)] + ordinary.bodies(), [0, 0, 0], "what is left")
+
+
+def _grant_what_init_prints(app, folder):
+    """Returns the workers' user. Before the grant it may only read the intake, and the daemon's user may do nothing."""
+    daemons, workers = app.v.user("^$", "^$", "^$", tags="monitoring"), app.v.user("^$", "^$", "^$")
+    said = subprocess.run([harness.BUILD / "src/cli/harbinger", "init", "--backend=sidecar", f"--uri={app.v.uri(daemons)}",
+                           f"--management={MANAGED['management.uri']}", f"--queue={INTAKE}"],
+                          cwd=folder, capture_output=True, text=True, timeout=120, check=True).stdout
+    commands = re.findall(r"^  rabbitmqctl (.*)", said, re.M)
+    equal(len(commands), 2, f"the commands in {said}")
+    present = {"WORKER": workers, "CONFIGURE": "^$", "WRITE": "^$", "READ": f"^{INTAKE}$"}
+    for command in commands:
+        harness.ctl(*shlex.split(re.sub("|".join(present), lambda word: present[word[0]], command)))
+    return workers
+
+
+def _start_package(app, user, **settings):
+    command = ["env", f"PYTHONUSERBASE={packaged.variables(INTAKE)['PYTHONUSERBASE']}", sys.executable,
+               drivers.PUPPETS / "pika_puppet.py"]
+    worker = app.enter_context(Puppet(command, queues=INTAKE, **settings))
+    worker.connect(app.v.uri(user))
+    worker.do("qos", 1)
+    worker.do("consume", INTAKE)
+    return worker
+
+
+def _needs_no_further_permission(kind):
+    with tempfile.TemporaryDirectory() as folder, Application(kind=kind) as app:
+        app.declare_intake()
+        user = _grant_what_init_prints(app, folder)
+        of_init = _errors(app, "access_refused")
+        app.start_daemon({"mode": "predictive", "intake.ignore_rules": None}, config=pathlib.Path(folder, "harbinger.yaml"))
+        ordinary = _start_package(app, user)
+        equal(app.await_decision(), "", "the obstacle")
+        app.teach(DURATIONS)
+        short = _start_package(app, user, only="short")
+        _await_short(app, open=True, consumers=1)
+        wait_until(lambda: app.consumers()[2:] == (1, 1), what="the short role")
+        equal(app.await_decision(), "", "the obstacle")
+
+        app.publish(["long1", "long2"], type="export")
+        ordinary.job("long1")
+        app.publish(["a", "b", "c"], type="mail")
+        short.finish("a")
+        short.job("b")
+        short.kill()
+        _await_short(app, confirmed=3, moved=2)
+        for n_done in range(4):
+            ordinary.finish(wait_until(lambda: ordinary.next_job(n_done, 1), what=ordinary.bodies)["body"])
+        equal(sorted(ordinary.bodies()), ["b", "c", "long1", "long2"])
+        equal((_errors(app, "access_refused"), ordinary.stderr, short.stderr), (of_init, [], []), "refusals and warnings")
+
+
 def short_jobs_go_to_the_short_queue_and_none_stays_there():
     side_by_side([(scenario, kind) for kind in forwarded_kinds() for scenario in (_serves, _follows_rules)]
                  + [(_finds_left_jobs, kind, kind != CLASSIC) for kind in forwarded_kinds()])
@@ -194,6 +284,14 @@ def short_jobs_go_to_the_short_queue_and_none_stays_there():
 
 def the_short_queue_can_be_purged_restored_and_deleted():
     side_by_side([(scenario, kind) for kind in forwarded_kinds() for scenario in (_commands_cover, _replaces_a_deleted_queue)])
+
+
+def two_replicas_feed_a_short_worker_and_one_goes_on_alone():
+    side_by_side([(_outlasts_a_replica, kind) for kind in forwarded_kinds()])
+
+
+def the_permissions_that_init_prints_serve_a_short_worker():
+    side_by_side([(_needs_no_further_permission, kind) for kind in forwarded_kinds()])
 
 
 if __name__ == "__main__":
