@@ -19,7 +19,7 @@ import threading
 import time
 import traceback
 
-from generated import broker, differences, play, scenarios
+from generated import broker, differences, play, scenarios, short_play
 from generated.comparison import Comparison
 from generated.figures import judge, play as figures_play, scenarios as figures
 from generated.workers import play as workers_play, promises, scenarios as workers
@@ -49,9 +49,10 @@ class Libraries(contextlib.ExitStack):
 
 def compare_rules(scenario, driver):
     """Returns the differences that the table does not explain, and prints the daemons' log if there are any."""
-    with play.Run(scenario, driver, is_plain=True) as run:
+    new_run = short_play.ShortRun if scenario.has_short_worker else play.Run
+    with new_run(scenario, driver, is_plain=True) as run:
         controls = run.first_backlog(), run.second_backlog()
-    with play.Run(scenario, driver, is_plain=False) as run:
+    with new_run(scenario, driver, is_plain=False) as run:
         first = Comparison(scenario, controls[0], run.first_backlog(), is_first=True, later=controls[1])
         second = Comparison(scenario, controls[1], run.second_backlog(), is_first=False)
         of_daemon = []
@@ -64,7 +65,7 @@ def compare_rules(scenario, driver):
             of_daemon.append(str(error))
         log = run.log()
     if scenario.time != "before" and differences.findings(first):
-        with play.Run(scenario, driver, is_plain=True) as run:
+        with new_run(scenario, driver, is_plain=True) as run:
             first.unchanged = run.first_backlog(with_change=False)
     found = of_daemon + differences.findings(first) + differences.findings(second)
     if found:

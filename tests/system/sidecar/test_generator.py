@@ -3,7 +3,7 @@ import copy
 import itertools
 import re
 
-from generated import differences, fates as fate_rows, scenarios, values
+from generated import differences, fates as fate_rows, rules as queue_rules, scenarios, values
 from generated.comparison import Comparison
 from generated.jobs import Backlog, End, Fate
 from generated.workers import floor, jobs, promises, scenarios as workers
@@ -15,13 +15,21 @@ CALM = scenarios.parse("quorum,no-priorities,default,exchange,all-policy,before,
 
 
 def the_whole_sets_have_every_possible_pair():
-    for table, whole in ((scenarios.TABLE, scenarios.whole(1)), (workers.CELERY, workers.whole(1)),
-                         (workers.OTHERS, workers.whole(1))):
+    for table, whole in ((scenarios.TABLE, [one for one in scenarios.whole(1) if not one.has_short_worker]),
+                         (workers.CELERY, workers.whole(1)), (workers.OTHERS, workers.whole(1))):
         played = [one._asdict() for one in whole if one.library in table.rows["library"]]
         equal([one for one in played if table.objection(one)], [], "the impossible scenarios")
         for a, b in itertools.combinations(table.rows, 2):
             possible = {(x, y) for x in table.rows[a] for y in table.rows[b] if not table.objection({a: x, b: y})}
             equal({(one[a], one[b]) for one in played}, possible, f"the pairs of {a} and {b}")
+
+
+def a_few_scenarios_bring_each_event_to_a_short_queue_of_each_type():
+    short = [one for one in scenarios.whole(1) if one.has_short_worker]
+    assert len(short) <= 15, len(short)
+    equal([scenarios.parse(str(one)) for one in short], short)
+    met = {(one.queue, one.meanwhile) for one in short if queue_rules.allow_short_queue(one, is_changed=False)}
+    assert met >= set(itertools.product(scenarios.ROWS["queue"], ("stop", "kill", "rollback", "purge", "leave"))), met
 
 
 def a_seed_decides_the_scenarios_and_each_can_be_read_back():
@@ -214,6 +222,17 @@ def a_dead_letter_has_the_values_of_the_protocol():
                          ("header x-death", [death("harbinger.work.jobs"), death("other")]),
                          ("header x-death", [death("harbinger.work.jobs", key="other")])):
         assert any(field in one for one in findings(**{field: value})), (field, value)
+
+
+def a_dead_letter_names_the_short_queue_only_beside_a_short_worker():
+    def findings(mode, queue):
+        plain, sidecar = ({"header x-death": [{"queue": name, "reason": "rejected", "count": 1, "routing-keys": ["jobs"]}]}
+                          for name in ("jobs", queue))
+        return _of_many(CALM._replace(mode=mode), *(Fate("reject", views=[{}], copies=[(DEAD, one)]) for one in (plain, sidecar)))
+
+    equal(findings("short-worker", "harbinger.work.jobs.only-short"), [])
+    assert findings("predictive", "harbinger.work.jobs.only-short")
+    assert findings("short-worker", "harbinger.work.jobs.only-short.open")
 
 
 def a_restored_task_that_meets_a_shorter_ttl_has_its_queues_name_as_the_key():

@@ -5,6 +5,8 @@
     rules.py         the arguments and policies that a scenario gives the queue
     jobs.py          the jobs of a scenario, and what is observed of each
     play.py          plays a scenario on plain RabbitMQ or with the sidecar
+    short_play.py    adds a short worker to that
+    seat.py          a run's worker
     broker.py        a run's queues, policies and alarm in RabbitMQ
     retry_loop.py    a run's delay queue
     link.py          a run's links that fail or stall

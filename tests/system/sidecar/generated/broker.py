@@ -6,7 +6,7 @@ import typing
 from rig import Application, equal, erlang, evaluate, harness
 
 from . import rules
-from .jobs import INTAKE, WORK
+from .jobs import INTAKE, SHORT, WORK
 
 FAILED = "kept.failed"
 DEAD_QUEUES = [f"kept.{exchange}" for exchange in rules.DEAD_EXCHANGES]
@@ -35,6 +35,7 @@ class Broker(Application):
     def __init__(self, scenario, is_plain):
         super().__init__(is_plain, INTAKE)
         self.scenario, self.policies = scenario, {}
+        self._queues = ", ".join(map(erlang, [INTAKE, WORK, *[SHORT] * scenario.has_short_worker]))
 
     def _ask(self, expression):
         """The value of an Erlang expression as JSON. `Find` returns a queue of this vhost in a list, which may be empty."""
@@ -43,15 +44,17 @@ class Broker(Application):
         return json.loads(base64.b64decode(said.strip('"')))
 
     def counts(self):
-        """The intake's and the work queue's. A job can move between them, so each is asked twice and the greater counts apply."""
-        answers = self._ask(f"""[lists:append([
+        """The intake's, and the work queue's with the short queue's. A job can move between them, so each is asked twice and the
+        greater counts apply."""
+        rounds = self._ask(f"""[[lists:append([
             case amqqueue:get_pid(Q) of
                 {{_, _}} = Server ->
                     {{ok, {{_, Of}}, _}} = ra:local_query(Server, fun rabbit_fifo:overview/1),
                     [maps:get(Key, Of) || Key <- [num_ready_messages, num_checked_out, num_messages]];
                 _ -> [N || {{_, N}} <- rabbit_amqqueue:info(Q, [messages_ready, messages_unacknowledged, messages])]
-            end || Q <- Find(Name)]) || _ <- [1, 2], Name <- [{erlang(INTAKE)}, {erlang(WORK)}]]""")
-        return [Counts(*map(max, first or (0, 0, 0), second or (0, 0, 0))) for first, second in zip(answers[:2], answers[2:])]
+            end || Q <- Find(Name)]) || Name <- [{self._queues}]] || _ <- [1, 2]]""")
+        intake, *work = (Counts(*map(max, first or (0, 0, 0), second or (0, 0, 0))) for first, second in zip(*rounds))
+        return [intake, Counts(*map(sum, zip(*work)))]
 
     def policy_of(self, queue):
         return self._ask(f"""maps:from_list(lists:append([rabbit_data_coercion:to_proplist(Definition)
@@ -90,7 +93,7 @@ class Broker(Application):
     def await_quorum_queues(self):
         """Returns when they have applied the commands so far, such as the one that brings new rules."""
         self._ask(f"""length([{{ok, _, _}} = ra:process_command(amqqueue:get_pid(Q), rabbit_fifo:make_purge_nodes([]), 60000)
-            || Name <- [{erlang(INTAKE)}, {erlang(WORK)}], Q <- Find(Name)])""")
+            || Name <- [{self._queues}], Q <- Find(Name)])""")
 
     def fill_dead_letter_queues(self, are_full):
         self.set_policy("full", r"^kept\.dead", {"max-length": 0, "overflow": "reject-publish"} if are_full else {})

@@ -7,8 +7,8 @@ import math
 import typing
 
 from . import rules
-from .jobs import Backlog, Fate
-from .scenarios import Scenario
+from .jobs import SHORT, WORK, Backlog, Fate
+from .scenarios import SHORT_EVENTS, Scenario
 
 HELD_JOBS = 1  # beside the running one, by the package's second consumer
 MOST_LOST_DELIVERIES = 2  # of a job that a daemon or a worker holds at its end; a backlog has up to two such events
@@ -33,6 +33,10 @@ class Comparison:
         return self.is_first and self.scenario.time != "before"
 
     @property
+    def work_queues(self):
+        return WORK, *[SHORT] * self.scenario.has_short_worker
+
+    @property
     def has_short_ttl(self):
         return self.plain.rules.get("message-ttl", rules.LONG_TTL_MS) <= rules.SHORT_TTL_MS
 
@@ -55,7 +59,7 @@ class Comparison:
     @property
     def workers_may_read_intake(self):
         """Whether the daemon has left the intake to the workers, if only for a moment."""
-        has_met_event = self.is_first and self.scenario.meanwhile not in ("nothing", "full-dead-letters")
+        has_met_event = self.is_first and self.scenario.meanwhile not in ("nothing", "full-dead-letters", *SHORT_EVENTS)
         return (has_met_event or bool(self.sidecar.obstacle) or self.scenario.handler == "crash"
                 or self.scenario.has_rule("drop-head"))
 

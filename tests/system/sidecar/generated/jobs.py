@@ -7,6 +7,7 @@ from .rules import LONG_TTL_MS, SHORT_TTL_MS
 from .scenarios import INTAKE, PASSES
 
 WORK = f"harbinger.work.{INTAKE}"
+SHORT = f"{WORK}.only-short"
 DELAY = "kept.delay"  # the queue of the retry loop
 JOBS_IN_BACKLOG = 24
 LONG_JOB = 2  # a pass is to put it behind the others
@@ -27,6 +28,11 @@ class Job(typing.NamedTuple):
     @property
     def expires_soon(self):
         return self.properties.get("expiration") == str(SHORT_TTL_MS)
+
+    @property
+    def suits_short_worker(self):
+        """A retried job does so only in its first round."""
+        return self.properties["headers"]["size"] == "short" and self.conduct != "retry"
 
 
 class End(typing.NamedTuple):
@@ -77,7 +83,7 @@ def _properties(scenario, name, number, conduct):
     own = {"content_type": "application/json", "delivery_mode": 1 if number % 5 == 0 else 2, "correlation_id": name,
            "reply_to": "answers", "message_id": name, "type": conduct, "user_id": "guest", "app_id": "shop",
            "headers": {"customer": f"c{number}", "loops": "yes" if conduct == "retry" else "no"}}
-    if scenario.meanwhile in PASSES:
+    if scenario.has_sizes:
         own["headers"]["size"] = "long" if number == LONG_JOB else "short"
     if number % 2 and scenario.has_rule("expiration") and conduct != "retry":
         # Without a priority it stays behind the first job, which does not expire. RabbitMQ ends a job only at the head.
@@ -89,9 +95,12 @@ def _properties(scenario, name, number, conduct):
     return own
 
 
-def gate(scenario, name):
-    """A job that only keeps the worker busy or the queue full, and is not compared."""
-    return Job(name, "ack", _properties(scenario, name, 0, "ack"))
+def gate(scenario, name, size=None):
+    """A job that only keeps a worker busy or the queue full, and is not compared."""
+    properties = _properties(scenario, name, 0, "ack")
+    if size:
+        properties["headers"]["size"] = size
+    return Job(name, "ack", properties)
 
 
 def backlog(scenario, is_first):

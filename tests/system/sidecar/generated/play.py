@@ -16,16 +16,18 @@ import tempfile
 import time
 
 import pika
-from rig import Puppet, equal, harness, wait_until
+from rig import equal, harness, wait_until
 
 from . import jobs, rules
 from .broker import DEAD_QUEUES, FAILED, Broker
-from .jobs import INTAKE, WORK
+from .jobs import INTAKE, SHORT, WORK
 from .link import Link
 from .retry_loop import RetryLoop
 from .scenarios import PASSES
+from .seat import Seat
 
 STRANDED_AFTER = 120  # seconds without a delivery; only a failing run waits so long
+PATIENCE_S = 0.2  # for a job, before RabbitMQ is asked for its counts
 OUTAGE_S = 65  # longer than each of the daemon's timeouts
 MOVED = b"x-harbinger-arrived"  # a header of each job that a pass moves
 
@@ -47,15 +49,13 @@ class Run(Broker):
         super().__init__(scenario, is_plain)
         self.driver = driver
         self.folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="harbinger-generated.")))
-        self.worker, self.is_packaged, self.n_handled = None, not is_plain, 0
+        self.seats, self.is_packaged = [self.enter_context(Seat())], not is_plain
         self.fates, self.all_daemons = {}, []
         self.loop = RetryLoop(self.v, *scenario.address)
         self.api = self.enter_context(Link(harness.management_port()))  # the daemon's
         self.amqp = self.enter_context(Link(harness.amqp_port())) if scenario.meanwhile == "alarm-in-pass" else None
         self.cannot_gain = scenario.queue == "quorum" and harness.rabbitmq_major() < 4  # it has no priorities
         self.is_overloaded = False
-        self.latest = None  # the fate of the job that was handled last
-        self.callback(lambda: self.worker and self.worker.kill())
 
     # ---- the daemon
 
@@ -68,8 +68,9 @@ class Run(Broker):
 
     def start_sidecar(self):
         if not self.is_plain:
-            keys = {"key.producer": "[app_id]", "key.label": "[header:size]"} if self.scenario.meanwhile in PASSES else {}
-            settings = {"mode": self.scenario.mode, "intake.ignore_rules": None, **keys}
+            keys = {"key.producer": "[app_id]", "key.label": "[header:size]"} if self.scenario.has_sizes else {}
+            mode = "predictive" if self.scenario.has_short_worker else self.scenario.mode
+            settings = {"mode": mode, "intake.ignore_rules": None, **keys}
             self.all_daemons.append(self.start_daemon(settings, config=self.folder / "harbinger.yaml"))
 
     def log(self):
@@ -141,51 +142,65 @@ class Run(Broker):
             else:
                 assert "replace the work queue" in work["fix"], f"an unknown fix: {work['why']}; {work['fix']}"
                 self.stop_daemon()
-                self.v.channel.queue_delete(WORK)
+                for queue in WORK, SHORT:
+                    self.v.channel.queue_delete(queue)
                 self.start_sidecar()
-                self.replace_worker()
+                self.replace_workers()
 
-    # ---- the worker
+    # ---- the workers
 
-    def kill_worker(self):
-        self.worker.kill()
-        self.worker = None
-        wait_until(lambda: self.consumers()[2:] == (0, 0), what="the end of the worker's consumers")
+    def n_workers(self):
+        """Those that RabbitMQ has."""
+        return self.consumers().n_intake_workers
 
-    def replace_worker(self):
-        """Kills the worker if there is one. Returns when the new one consumes the intake."""
-        if self.worker:
-            self.kill_worker()
-        self.worker, self.n_handled = Puppet(self.driver.packaged if self.is_packaged else self.driver.plain, queues=INTAKE), 0
-        self.worker.connect(self.v.uri())
-        self.worker.do("qos", 1)
+    def kill_workers(self, *seats):
+        """Kills the workers of these seats, or else all."""
+        for seat in seats or self.seats:
+            seat.kill()
+        n_left = sum(seat.is_taken for seat in self.seats)
+        wait_until(lambda: max(self.n_workers(), self.consumers().n_work_workers) <= n_left,
+                   what="the end of the worker's consumers")
+
+    def replace_workers(self, *seats):
+        """Does what kill_workers does, and returns when new ones consume."""
+        self.kill_workers(*seats)
         declaration = [json.dumps(rules.arguments(self.scenario), separators=(",", ":"))] * (self.scenario.library == "celery")
-        self.worker.do("consume", INTAKE, *declaration)
-        wait_until(lambda: self.consumers().n_intake_workers, what=lambda: f"the worker's consumer: {self.worker.stderr[-9:]}")
+        for seat in seats or self.seats:
+            seat.start(self.driver.packaged if self.is_packaged else self.driver.plain, self.v.uri(), *declaration)
+            wait_until(lambda: self.n_workers() >= sum(one.is_taken for one in self.seats),
+                       what=lambda: f"the worker's consumer: {self.workers_say()}")
 
-    def job_in_hand(self, patience=0):
-        return self.worker.next_job(self.n_handled, patience)
+    def workers_say(self):
+        return [seat.puppet.stderr[-9:] for seat in self.seats if seat.is_taken]
 
-    def handle(self, event):
+    def busy_seat(self):
+        """One whose worker holds a job, or None if no job comes soon. A short worker goes first, so its queue does not stall."""
+        for patience in 0, PATIENCE_S / len(self.seats):
+            for seat in reversed(self.seats):
+                if seat.job_in_hand(patience):
+                    return seat
+        return None
+
+    def handle(self, seat):
+        event = seat.take()
         name, fate = event["body"], self.fates[event["body"]]
         fate.views.append(jobs.view_of(event["exchange"], event["routing_key"], event, event["headers"]))
         fate.marks.append(event["redelivered"])
-        self.n_handled += 1
         action = jobs.action(fate.conduct, fate.n_runs)
         fate.n_acks += action in ("ack", "republish")
-        previous, self.latest = self.latest, fate
+        previous, seat.latest = seat.latest, fate
         if action == "reject" and self.is_overloaded:
             self.refill()
         if action == "crash":
             if previous:  # a rollback returns the gate, and a limit can then drop it
                 previous.precedes_crash = True
-            self.replace_worker()
+            self.replace_workers(seat)
         elif action == "requeue":
-            self.worker.do("reject", name, "requeue")
+            seat.puppet.do("reject", name, "requeue")
         elif action == "republish":
-            self.worker.do("move", name, FAILED)
+            seat.puppet.do("move", name, FAILED)
         else:
-            self.worker.do(action, name)
+            seat.puppet.do(action, name)
 
     # ---- jobs
 
@@ -221,15 +236,17 @@ class Run(Broker):
         self.retry(job.name)
         return self.fates[job.name]
 
-    def close_gate(self):
-        """Returns when the worker holds a job. A short TTL can end one on its way there."""
-        def is_over():
-            return self.job_in_hand(0.2) or not any(counts.live for counts in self.counts())
+    def close_gate(self, size=None):
+        """Returns when each worker holds a job. A short TTL can end one on its way there."""
+        def idle_seats(patience=0):
+            return [seat for seat in self.seats if not seat.job_in_hand(patience)]
 
         def send_gate():
-            self.send(jobs.gate(self.scenario, f"gate{len(self.fates)}"))
-            wait_until(is_over, what="a job at the worker")
-            return self.job_in_hand()
+            n_idle = len(idle_seats())
+            self.send(jobs.gate(self.scenario, f"gate{len(self.fates)}", size))
+            wait_until(lambda: len(idle_seats(PATIENCE_S)) < n_idle
+                       or sum(counts.live for counts in self.counts()) <= len(self.seats) - n_idle, what="a job at the worker")
+            return not idle_seats()
         wait_until(send_gate, STRANDED_AFTER, "a job that reaches the worker")
 
     def refill(self):
@@ -269,14 +286,14 @@ class Run(Broker):
         return backlog
 
     def work_until(self, condition):
-        """Lets the worker handle jobs until condition(intake, work) holds for the queues' counts."""
+        """Lets the workers handle jobs until condition(intake, work) holds for the queues' counts."""
         def describe():
-            return f"jobs are stranded: {self.counts()}; the worker says {self.worker.stderr[-9:]}"
+            return f"jobs are stranded: {self.counts()}; the workers say {self.workers_say()}"
 
         def next_step():
-            return self.job_in_hand(0.2) or condition(*self.counts())
-        while (event := wait_until(next_step, STRANDED_AFTER, describe)) is not True:
-            self.handle(event)
+            return self.busy_seat() or condition(*self.counts())
+        while (seat := wait_until(next_step, STRANDED_AFTER, describe)) is not True:
+            self.handle(seat)
 
     def work_off(self, backlog):
         backlog.rules = self.rules_in_force()
@@ -333,12 +350,12 @@ class Run(Broker):
         elif meanwhile in PASSES and self.daemon:
             self.sort_backlog()
         elif meanwhile == "workers-away":
-            self.kill_worker()
+            self.kill_workers()
             time.sleep(OUTAGE_S if self.daemon else 0)
-            self.replace_worker()
+            self.replace_workers()
         elif meanwhile == "rollback":
             self.is_packaged = False
-            self.replace_worker()
+            self.replace_workers()
 
     def recover(self):
         """On RabbitMQ 3.10, each job that reaches the delivery limit raises its consumer's prefetch by one. So both runs go on
@@ -347,7 +364,7 @@ class Run(Broker):
             self.start_sidecar()
         if self.scenario.meanwhile == "rollback" or self.scenario.has_rule("delivery-limit"):
             self.is_packaged = not self.is_plain
-            self.replace_worker()
+            self.replace_workers()
 
     def begin(self):
         """A new work queue must be fit for use, unless the rules forbid forwarding, or it has a policy that the intake lacks."""
@@ -356,7 +373,7 @@ class Run(Broker):
         if not self.is_plain:
             self.write_configuration()
         self.start_sidecar()
-        self.replace_worker()
+        self.replace_workers()
         obstacle = self.await_lasting_verdict()
         assert not obstacle or self.must_step_aside(obstacle) or self.policy_of(WORK) not in ({}, self.policy_of(INTAKE)), (
             f"the daemon steps aside from the start: {self.work_status()}")

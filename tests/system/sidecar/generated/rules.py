@@ -67,6 +67,16 @@ def delivery_limits(scenario):
     return {min(first, least(places, "all-policy", "operator-policy")) for places in (before, after)}
 
 
+def bars_short_queue(definition):
+    return "max-length" in definition or definition.get("message-ttl", LONG_TTL_MS) <= SHORT_TTL_MS
+
+
+def allow_short_queue(scenario, is_changed):
+    """Whether no rule has barred it so far. A rule that is gone can live on in the work queue's arguments, or as a caution."""
+    definitions = [one for when in {False, is_changed} for one in settings(scenario, when).values()]
+    return not (scenario.has_rule("expiration") and is_changed) and not any(map(bars_short_queue, definitions))
+
+
 def arguments(scenario):
     own = {f"x-{key}": value for key, value in settings(scenario, False)["argument"].items()}
     has_max_priority = scenario.queue == "classic" and scenario.priorities == "priorities"

@@ -6,6 +6,9 @@ routing key, the properties that the handler saw, and whether a repeat was marke
 
 The whole set has about 200 scenarios. It covers every pair of values, each rule in each place at each time, and the ways in which
 dead letters meet a length limit. It leaves out replicas, which the simulation has.
+
+About 15 further scenarios have the mode `short-worker`, which is predictive mode with a second worker that is a short one. They
+cover no pairs, because most rules only keep the daemon from using the short queue.
 """
 import dataclasses
 import typing
@@ -20,6 +23,8 @@ PLACES = ("argument", "own-policy", "all-policy", "operator-policy")
 QUICK_EVENTS = ("nothing", "stop", "kill", "rollback", "full-dead-letters", "pass")
 OUTAGES = ("workers-away", "api-fails", "alarm-in-pass")  # each lasts a minute
 PASSES = ("pass", "alarm-in-pass", "large-pass")
+SHORT_WORKER = "short-worker"  # a mode
+SHORT_EVENTS = ("purge", "leave")  # only with a short worker, which is the one that leaves
 
 
 class Scenario(typing.NamedTuple):
@@ -41,6 +46,15 @@ class Scenario(typing.NamedTuple):
 
     def has_rule(self, *rules):
         return self.rule in rules or self.second_rule in rules
+
+    @property
+    def has_short_worker(self):
+        return self.mode == SHORT_WORKER
+
+    @property
+    def has_sizes(self):
+        """Whether a header tells the short jobs from the long ones."""
+        return self.has_short_worker or self.meanwhile in PASSES
 
     @property
     def address(self):
@@ -90,13 +104,19 @@ def objection(values):
         return "a job that expires in a retry loop is a cycle, and with at-least-once plain RabbitMQ keeps it for ever"
     if values.get("meanwhile") in PASSES and values.get("mode") == "shadow":
         return "shadow mode makes no pass"
+    if values.get("meanwhile") in PASSES and values.get("mode") == SHORT_WORKER:
+        return "a pass needs a daemon that learns late, and a short worker one that has learned"
+    if values.get("meanwhile") in SHORT_EVENTS and values.get("mode", SHORT_WORKER) != SHORT_WORKER:
+        return f"the event {values['meanwhile']} needs the mode {SHORT_WORKER}"
     if values.get("meanwhile") == "large-pass" and values.get("library", "celery") != "celery":
         return "only Celery's puppet can take large jobs, because the others print each body"
     return ""
 
 
 TABLE = Table(Scenario, ROWS, objection)
-parse, _group = TABLE.parse, TABLE.group
+parse = Table(Scenario, {**ROWS, "meanwhile": (*ROWS["meanwhile"], *SHORT_EVENTS), "mode": (*ROWS["mode"], SHORT_WORKER)},
+              objection).parse
+_group = TABLE.group
 
 # Dead jobs take the way back only if a policy names their exchange, and most other rules prevent a pass.
 _ONLY_AN_EXCHANGE = dict(rule=["exchange"], place=["all-policy"], time=["before"], second_rule=["none"])
@@ -126,19 +146,47 @@ _WHOLE = (*TABLE.pairs(), _group("rule", "place", "time"),
                  second_rule=["none"]))
 
 
+def _short_objection(values):
+    if (values.get("place"), values.get("second_place")) == ("own-policy", "all-policy"):
+        return "the work queue would have a policy that the intake lacks, so the daemon may not forward at all"
+    return objection(values)
+
+
+def _short_table(**rows):
+    """With these second rules, each scenario has a dead-letter exchange."""
+    return Table(Scenario, {**ROWS, "second_rule": ("exchange", "long-ttl"), "second_place": ("argument", "all-policy"),
+                            "mode": (SHORT_WORKER,), **rows}, _short_objection)
+
+
+def _with_short_worker(seed):
+    """Each event meets jobs in a short queue of each type. The rules that bar that queue come while it has jobs, and a limit is
+    also there from the start."""
+    usable = _short_table(rule=(*DEAD_LETTER_RULES, "long-ttl", "delivery-limit"),
+                          meanwhile=("stop", "kill", "rollback", *SHORT_EVENTS))
+    barring = _short_table(rule=("short-ttl", "expiration", "drop-head", "reject-publish"), time=("before", "added"),
+                           meanwhile=("nothing",))
+    return (usable.cover([usable.group("queue", "meanwhile"), usable.group("queue", "handler", handler=["retry"]),
+                          *usable.singles()], seed)
+            + barring.cover([barring.group("rule", "time", rule=["short-ttl", "drop-head"], time=["added"]),
+                             barring.group("rule", "time", rule=["expiration", "reject-publish"], time=["before"])], seed))
+
+
 def _slow_ones_first(scenarios):
     """The others then play while those wait."""
     return sorted(scenarios, key=lambda one: one.meanwhile not in OUTAGES)
 
 
 def whole(seed):
-    return _slow_ones_first(TABLE.cover(_WHOLE, seed))
+    return _slow_ones_first(TABLE.cover(_WHOLE, seed)) + _with_short_worker(seed)
 
 
 def sample(seed):
     """It has every value but the large bodies, each rule both from the start and added later, a pass that takes place, and a
-    retry loop that jobs go round. Each outage comes only once."""
+    retry loop that jobs go round. Each outage comes only once, and so does a short worker, which leaves."""
     quick = dataclasses.replace(TABLE, rows={**ROWS, "meanwhile": QUICK_EVENTS})
     groups = (_group("rule", "time", time=["before", "added"]), *quick.singles(),
               _whole_backlog_meets(["pass"]), _group("handler", *_ONLY_AN_EXCHANGE, handler=["retry"], **_ONLY_AN_EXCHANGE))
-    return TABLE.cover([_whole_backlog_meets(OUTAGES)], seed) + quick.cover(groups, seed)
+    short = _short_table(queue=["classic"], handler=["retry"], meanwhile=["leave"], **_ONLY_AN_EXCHANGE,
+                         second_place=["argument"])
+    return (TABLE.cover([_whole_backlog_meets(OUTAGES)], seed) + quick.cover(groups, seed)
+            + short.cover([short.group("mode")], seed))

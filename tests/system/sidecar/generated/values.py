@@ -3,13 +3,13 @@
 Each predicate takes a Comparison and an OtherValue. The values that it allows are those of docs/protocol.md.
 """
 from .comparison import MOST_LOST_DELIVERIES
-from .jobs import DELAY, INTAKE, WORK
+from .jobs import DELAY, INTAKE
 from .scenarios import LENGTH_RULES
 
 _DEATHS = "header x-death"
 _SUMMARIES = ("header x-first-death-", "header x-last-death-")
-_OWN_QUEUES = (INTAKE, WORK, f"harbinger.back.{INTAKE}", f"harbinger.back.amq.{INTAKE}")  # the last two are the detour
-_OWN_EXCHANGES = (f"harbinger.to.{WORK}", f"harbinger.back.{INTAKE}", f"harbinger.copies.{INTAKE}")
+_DETOUR = (f"harbinger.back.{INTAKE}", f"harbinger.back.amq.{INTAKE}")
+_INTAKES_EXCHANGES = (f"harbinger.back.{INTAKE}", f"harbinger.copies.{INTAKE}")
 _LEVELS = 3
 _QUORUM_DEFAULT_PRIORITY, _QUORUM_HIGH_PRIORITY = 4, 5
 
@@ -28,10 +28,11 @@ def _has_sound_history(c, d):
     deaths, plains = _deaths(d.view), _deaths(d.plain_view)
     if d.field.startswith(_SUMMARIES):
         part = d.field.rpartition("-")[2]
-        merged = {"queue": [WORK], "exchange": _OWN_EXCHANGES, "reason": ["maxlen"] * c.scenario.has_rule("drop-head")}
+        exchanges = (*(f"harbinger.to.{queue}" for queue in c.work_queues), *_INTAKES_EXCHANGES)
+        merged = {"queue": c.work_queues, "exchange": exchanges, "reason": ["maxlen"] * c.scenario.has_rule("drop-head")}
         return d.sidecar in (*merged[part], *(death[part] for death in deaths))
     keys = [[key] for key in (*c.dead_keys, *[INTAKE] * c.sidecar.was_restored)] + [death["routing-keys"] for death in plains]
-    queues = (*_OWN_QUEUES, *(death["queue"] for death in plains))
+    queues = (INTAKE, *c.work_queues, *_DETOUR, *(death["queue"] for death in plains))
     return all(death["queue"] in queues and death["routing-keys"] in keys for death in deaths)
 
 
@@ -43,7 +44,7 @@ def _has_true_reason(c, d):
         reasons |= {"maxlen"} if s.has_rule(*LENGTH_RULES) else set()
         reasons |= {"expired"} if c.has_short_ttl or c.sidecar.fates[d.name].is_overdue else set()
         reasons |= {"reject": {"rejected"}, "poison": {"delivery_limit"}}.get(c.sidecar.fates[d.name].conduct, set())
-    return any(death["queue"] in (INTAKE, WORK) and death["reason"] in reasons for death in _deaths(d.view))
+    return any(death["queue"] in (INTAKE, *c.work_queues) and death["reason"] in reasons for death in _deaths(d.view))
 
 
 def _has_work_priority(c, d):

@@ -62,7 +62,9 @@ def main():
         elif command == "consume":
             queue = kombu.Queue(words[0], kombu.Exchange(words[0]), words[0], queue_arguments=json.loads(words[1]))
             app.conf.update(task_queues=[queue], task_default_queue=queue.name)
-            return app.worker_main(["--quiet", "worker", "--concurrency=1", "--without-mingle", "--without-gossip"])
+            name = os.environ.get("HARBINGER_WORKER_ONLY") or "celery"  # a short worker runs beside another one
+            return app.worker_main(["--quiet", "worker", f"--hostname={name}@%h", "--concurrency=1", "--without-mingle",
+                                    "--without-gossip"])
 
 
 if __name__ == "__main__":
