@@ -266,18 +266,29 @@ int deaths_of(const struct props *props, const struct deaths_view *v, struct buf
     return write_history(differs ? &credited : &whole, !v->is_continued, out);
 }
 
+/* A job that has died in the short queue goes on in the work queue, for which RabbitMQ begins another entry. */
+static uint64_t count_like_latest(const struct death_history *h)
+{
+    uint64_t count = 0;
+    for (const struct death *d = h->v; d < h->v + h->n; d++)
+        if (names_a_work_queue(d->queue, h->v[0].queue) && text_equal(d->reason, h->v[0].reason))
+            count += d->count;
+    return minimum(count, MAX_COUNT);
+}
+
 /* The first entry counts even if the rest is unusable, or a dead job with a long history would run for ever. */
 bool deaths_latest(const struct props *props, struct latest_death *out)
 {
     struct header array, entry;
     struct death_history whole;
     size_t at = 0;
-    if (!read_whole_history(props, &whole) &&
-        !(props_header(props, text_of(X_DEATH), &array) && array.type == 'A' &&
-          header_next(array.value, false, &at, &entry) == 0 && entry.type == 'F' &&
-          read_death(entry.value, &whole.v[0])))
+    bool is_whole = read_whole_history(props, &whole);
+    if (!is_whole && !(props_header(props, text_of(X_DEATH), &array) && array.type == 'A' &&
+                       header_next(array.value, false, &at, &entry) == 0 && entry.type == 'F' &&
+                       read_death(entry.value, &whole.v[0])))
         return false;
-    *out = (struct latest_death){whole.v[0].queue, whole.v[0].reason, whole.v[0].count,
+    *out = (struct latest_death){whole.v[0].queue, whole.v[0].reason,
+                                 is_whole ? count_like_latest(&whole) : whole.v[0].count,
                                  whole.v[0].expiration};
     return true;
 }

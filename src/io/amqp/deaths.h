@@ -48,7 +48,7 @@ int deaths_of(const struct props *props, const struct deaths_view *v, struct buf
 
 struct latest_death {
     struct text queue, reason;
-    uint64_t count;         /* with the carried history */
+    uint64_t count;         /* with the carried history, and with the queue's short queue */
     struct text expiration; /* that dead-lettering has removed; absent if there was none */
 };
 

@@ -162,6 +162,17 @@ START_TEST(a_job_at_the_delivery_limit_spends_as_many_deliveries_in_the_intake)
 }
 END_TEST
 
+START_TEST(a_round_in_the_short_queue_counts_towards_the_delivery_limit)
+{
+    const struct entry *spent = HISTORY({"work", "delivery_limit", 1});
+    const struct entry *before =
+        HISTORY({"work.only-short", "delivery_limit", 1}, {"work.only-short", "rejected", 1},
+                {"other.only-short", "delivery_limit", 1});
+    ck_assert_int_eq(fate(job(BACK, spent, before, 41), true, 21), FATE_REPLAY);
+    ck_assert_int_eq(fate(job(BACK, spent, before, 42), true, 21), FATE_ALIVE);
+}
+END_TEST
+
 /* The history that is forwarded, as `queue reason count;...`. An original-expiration is shown in place of the count. */
 static const char *forwarded(struct message *m, bool sends_back, bool is_continued)
 {
@@ -275,6 +286,7 @@ Suite *suite(void)
         a_dead_letter_that_is_replayed_to_the_way_back_is_an_ordinary_job,
         a_history_that_is_too_long_keeps_no_job_alive,
         a_job_at_the_delivery_limit_spends_as_many_deliveries_in_the_intake,
+        a_round_in_the_short_queue_counts_towards_the_delivery_limit,
         a_round_of_a_retry_loop_counts_once_and_for_the_intake,
         a_death_in_the_short_queue_counts_as_one_in_the_work_queue,
         a_round_through_the_detour_counts_like_any_other,
