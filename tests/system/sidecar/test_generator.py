@@ -197,6 +197,17 @@ def only_a_held_job_runs_after_its_ttl():
     assert "2 jobs run after they have expired" in findings(2)[0]
 
 
+def only_jobs_that_were_moved_on_get_a_ttl_that_came_after_them():
+    def findings(time, n_moved_on):
+        scenario = CALM._replace(rule="short-ttl", time=time, mode="short-worker")
+        plain = Backlog({**dict.fromkeys("abc", _ran("ack", 1, 1)), "rejected": _ran("reject", 1, n_ends=1)}, {"message-ttl": 1})
+        sidecar = Backlog({**plain.fates, **dict.fromkeys("abc", _ran("ack", 0, n_ends=1))}, n_moved_on=n_moved_on)
+        return differences.findings(Comparison(scenario, plain, sidecar, is_first=True))
+
+    equal(findings("added", 3), [])
+    assert findings("added", 2) and findings("before", 3)
+
+
 def a_repeat_needs_the_mark():
     found = _of_many(CALM, _ran("requeue", 2, 1), _ran("requeue", 2, 1, marks=[False, False]), 1)
     assert "without the mark" in found[0], found

@@ -30,7 +30,9 @@ def ttl(c, d):
         return False
     n_expired = c.count(lambda plain, sidecar: plain.n_runs and not sidecar.n_runs)
     was_in_flight = c.has_met("stop", "kill") and n_expired <= c.sidecar.n_unforwarded
-    return was_in_flight or c.sidecar.was_restored or (d.plain.conduct in ("poison", "retry") and d.sidecar.n_runs > 0)
+    was_moved_into_new_ttl = c.has_met_change and 0 < n_expired <= c.sidecar.n_moved_on
+    return (was_in_flight or c.sidecar.was_restored or was_moved_into_new_ttl
+            or (d.plain.conduct in ("poison", "retry") and d.sidecar.n_runs > 0))
 
 
 def length_limits(c, d):

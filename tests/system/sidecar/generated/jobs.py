@@ -76,6 +76,7 @@ class Backlog:
     rules: dict = dataclasses.field(default_factory=dict)
     obstacle: str = ""
     was_restored: bool = False  # in a rollback
+    n_moved_on: int = 0  # from the short queue to the work queue
     n_unforwarded: int = 0  # the jobs that the intake and the daemon had when the fault struck
 
 

@@ -3,6 +3,7 @@
 The first worker holds a long job while a backlog is published, so the backlog's short jobs belong in the short queue. The run
 fails if they are not there although the rules allow it, or if they are there although a rule bars it.
 """
+import re
 import sys
 
 from rig import equal, harness, wait_until
@@ -97,7 +98,9 @@ class ShortRun(Run):
 
     def work_off(self, backlog):
         self.is_short = False  # from here on the worker's role may change
-        return super().work_off(backlog)
+        super().work_off(backlog)
+        backlog.n_moved_on = sum(map(int, re.findall(r"event=work\.moved_on .* jobs=(\d+)", self.log())))
+        return backlog
 
     def recover(self):
         super().recover()
