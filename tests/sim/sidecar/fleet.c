@@ -47,6 +47,8 @@ static void retry(struct world *w, const struct action *e)
     if (w->site->retry_loop == RETRY_TO_INTAKE)
         c->routing_key = text_of(QUEUE_NAME);
     TRACE(w, "job %d is retried", NUMBER(w, tasks, t));
+    if (w->site->book != NULL)
+        ledger_note_retry(w, t);
     (void)rabbit_publish(w, rabbit_named(w, c->routing_key), t, c);
     t->n_messages--;
 }

@@ -85,7 +85,8 @@ struct attempt {
 struct career {
     struct attempt attempts[MOST_ATTEMPTS];
     unsigned n_attempts; /* that have ended */
-    mono_t retried_at;   /* it enters the queue again; 0 before that is known */
+    mono_t retried_at;   /* it is due to enter the queue again, or has; 0 before that is known */
+    bool awaits_retry;   /* without a daemon, its dead letter can wait in the intake for long */
     mono_t ended_at;     /* for good, or 0 */
     enum { CAREER_OPEN, CAREER_DONE, CAREER_FAILED, CAREER_EXPIRED } outcome;
 };
@@ -171,6 +172,7 @@ void actors_call_again(struct world *w);
 void ledger_plan(struct world *w);
 void ledger_note_end(struct world *w, const struct worker *k, const struct task *t,
                      enum settlement how);
+void ledger_note_retry(struct world *w, const struct task *t);
 /* Whether the worker runs a job of this queue. */
 bool ledger_is_running(const struct world *w, unsigned worker);
 /* In how many seconds the jobs of that row which waited at that moment were done, if the later ones had not come. Returns false

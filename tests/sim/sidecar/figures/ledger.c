@@ -57,10 +57,18 @@ void ledger_note_end(struct world *w, const struct worker *k, const struct task 
     if (c->outcome != CAREER_OPEN || c->n_attempts == MOST_ATTEMPTS)
         return;
     c->attempts[c->n_attempts++] = (struct attempt){entered_at(w, job), desk->begins_at, w->now};
-    if (how != SETTLES_ACK && w->site->book->retries)
+    c->awaits_retry = how != SETTLES_ACK && w->site->book->retries;
+    if (c->awaits_retry)
         c->retried_at = w->now + w->site->retries_after;
     else
         end_career(w, job, how == SETTLES_ACK ? CAREER_DONE : CAREER_FAILED);
+}
+
+void ledger_note_retry(struct world *w, const struct task *t)
+{
+    struct career *c = &w->site->book->careers[t - w->tasks];
+    c->awaits_retry = false;
+    c->retried_at = w->now;
 }
 
 static void note_expiries(struct world *w)
@@ -80,16 +88,22 @@ bool ledger_is_running(const struct world *w, unsigned worker)
            w->now < begins_at + m->jobs[0]->entry.task->takes;
 }
 
-enum place { IS_QUEUED, IS_PREFETCHED, IS_ELSEWHERE };
+/* A job that is prefetched or a dead letter may count as waiting or not. */
+enum place { IS_QUEUED, IS_PREFETCHED, IS_DEAD_LETTER, IS_ELSEWHERE };
+
+static enum place place_in_rabbitmq(const struct world *w, unsigned job)
+{
+    const struct career *c = &w->site->book->careers[job];
+    if (job >= w->n_published || c->outcome != CAREER_OPEN || entered_at(w, job) > w->now)
+        return IS_ELSEWHERE;
+    return c->awaits_retry || w->tasks[job].expired_at != 0 ? IS_DEAD_LETTER : IS_QUEUED;
+}
 
 static void find_places(const struct world *w, enum place places[STORY_JOBS])
 {
     const struct book *b = w->site->book;
     for (unsigned i = 0; i < w->n_tasks; i++)
-        places[i] =
-            i < w->n_published && b->careers[i].outcome == CAREER_OPEN && entered_at(w, i) <= w->now
-                ? IS_QUEUED
-                : IS_ELSEWHERE;
+        places[i] = place_in_rabbitmq(w, i);
     for (unsigned k = 0; k < MAX_WORKERS; k++) {
         const struct member *m = &w->site->members[k];
         for (unsigned i = 0; i < m->n_jobs; i++)
@@ -103,7 +117,7 @@ static void count_job(const struct world *w, unsigned job, enum place place, enu
 {
     t->waiting[row].most++;
     t->oldest[row].most = fmax(t->oldest[row].most, seconds(w->now - w->tasks[job].due_at));
-    if (place == IS_PREFETCHED)
+    if (place != IS_QUEUED)
         return;
     t->waiting[row].least++;
     t->oldest[row].least = fmax(t->oldest[row].least, seconds(w->now - entered_at(w, job)));
