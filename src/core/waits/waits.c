@@ -681,6 +681,14 @@ uint64_t waits_last(const struct waits *w)
     return w->last;
 }
 
+uint64_t waits_n_open_since(const struct waits *w, mono_t since)
+{
+    uint64_t n = 0;
+    for (uint64_t job = w->last; job >= w->first && job_at(w, job)->arrived_at >= since; job--)
+        n += job_at(w, job)->state == RECORDED_OPEN;
+    return n;
+}
+
 const struct recorded_job *waits_job(const struct waits *w, uint64_t job)
 {
     return job_at(w, job);

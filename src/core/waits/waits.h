@@ -216,6 +216,8 @@ static inline int recorded_place(const struct recorded_job *j)
 
 /* The number of the latest job. */
 uint64_t waits_last(const struct waits *w);
+/* How many of the jobs that have arrived since that time have not ended. */
+uint64_t waits_n_open_since(const struct waits *w, mono_t since);
 /* Returns NULL if the record does not have the job. Both results are valid until the next event. */
 const struct recorded_job *waits_job(const struct waits *w, uint64_t job);
 /* When the job arrived. That is only a guess if the record does not have it. */

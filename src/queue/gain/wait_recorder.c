@@ -277,6 +277,7 @@ void wait_recorder_tick(struct wait_recorder *m, const struct wait_recorder_fact
     m->all = facts->all;
     m->fleet = facts->fleet;
     follow_gaps(m, facts, now);
+    m->slots = facts->slots;
     m->priorities = facts->priorities;
     m->has_tiers = facts->has_tiers;
     m->shares_time = facts->shares_time;
@@ -304,6 +305,12 @@ void wait_recorder_counted(struct wait_recorder *m, uint64_t ready, mono_t now)
     waits_counted(m->waits, ready, now);
 }
 
+/* A tick's count is up to a second old, so it lacks a burst that has just come. */
+static uint64_t backlog_now(const struct wait_recorder *m)
+{
+    return m->backlog + without(waits_n_open_since(m->waits, m->ticked_at - MONO_S), m->slots);
+}
+
 void wait_recorder_reload(struct wait_recorder *m)
 {
     if (m->mode == m->conf->mode)
@@ -313,7 +320,7 @@ void wait_recorder_reload(struct wait_recorder *m)
     if (m->mode == CONF_MODE_SHADOW)
         waits_keep_waiting(m->waits, clock_now());
     else
-        m->unrecorded = (struct wait_recorder_gap){m->backlog, clock_now()};
+        m->unrecorded = (struct wait_recorder_gap){backlog_now(m), clock_now()};
     m->mode = m->conf->mode;
 }
 

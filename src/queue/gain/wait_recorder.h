@@ -34,6 +34,7 @@ struct wait_recorder {
     bool hides_prefetch, may_own_slots, has_pools;
     struct gain_short_workers short_workers;
     uint64_t backlog;                    /* at the latest count */
+    uint32_t slots;                      /* as in struct wait_recorder_facts */
     struct wait_recorder_gap unrecorded; /* see struct gain_options */
     uint64_t n_unserved;                 /* the jobs that wait in the intake for a worker to come */
     /* The latest ticks at which jobs could expire unseen, and at which the workers had jobs of other queues. They are 0 without one. */
