@@ -2,6 +2,7 @@
 
 #include "base/err.h"
 #include "base/heap.h"
+#include "base/num.h"
 
 #include <math.h>
 #include <stdlib.h>
@@ -25,6 +26,18 @@ unsigned pool_workers_at(const struct pool *p, mono_t at, mono_t *until)
     mono_t i = mono_max(0, at - p->begins_at) / p->period;
     *until = i < POOL_PERIODS ? p->begins_at + (i + 1) * p->period : MONO_NEVER;
     return i < POOL_PERIODS && p->workers[i] >= 0 ? (unsigned)p->workers[i] : p->usual;
+}
+
+void pool_linger(struct pool *p, mono_t by)
+{
+    const struct pool seen = *p;
+    for (mono_t i = 0, until; i < POOL_PERIODS; i++) {
+        unsigned most = 0;
+        for (mono_t k = mono_max(i - by / p->period, 0); k <= i; k++)
+            most = (unsigned)maximum(most,
+                                     pool_workers_at(&seen, p->begins_at + k * p->period, &until));
+        p->workers[i] = (int32_t)most;
+    }
 }
 
 /* A job that has started, or its failed attempts if the last one came later. */

@@ -40,6 +40,9 @@ struct pool {
 int pool_infer(struct pool *p, const struct timeline *t, const struct slot_history *slot_history,
                bool is_sidecar, mono_t rest) MUST_CHECK;
 
+/* Lets each worker stay for so much longer than the times have shown. */
+void pool_linger(struct pool *p, mono_t by);
+
 /* The number of workers at a time. *until is the next time at which it may change, or MONO_NEVER. */
 unsigned pool_workers_at(const struct pool *p, mono_t at, mono_t *until);
 
