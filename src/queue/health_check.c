@@ -13,6 +13,9 @@
 /* Estimating the backlog walks the jobs, so each queue does it only this often, at a random phase of its own. */
 #define EVERY (5 * MONO_S)
 
+/* After so many other jobs, the durations of an earlier backlog weigh less than a quarter in an estimate. */
+enum { LEFTOVERS_FADE_AFTER = 300 };
+
 static const enum problem_id ids[HEALTH_PROBLEMS] = {
     [HEALTH_NODE_DOWN] = PROBLEM_NODE_DOWN, [HEALTH_NO_WORKERS] = PROBLEM_NO_WORKERS,
     [HEALTH_FAILING] = PROBLEM_FAILING,     [HEALTH_GROWING] = PROBLEM_GROWING,
@@ -134,7 +137,9 @@ static void watch(struct queue *q, mono_t now)
         c->n_ended_then = waits_totals(q->wait_recorder.waits)->n_ended;
     c->n_workers = sight.n_workers;
     c->has_learned_from_leftovers |= c->began_untaught && sight.has_inherited;
-    c->has_learned_from_leftovers &= !sight.is_counted || queue_backlog(q) > 0;
+    c->has_learned_from_leftovers &=
+        !sight.is_counted || queue_backlog(q) > 0 ||
+        waits_totals(q->wait_recorder.waits)->n_ended < LEFTOVERS_FADE_AFTER;
 }
 
 /* A backlog that has begun since the latest backlog estimate is no older than that. */

@@ -39,7 +39,7 @@ struct health_check {
     bool has_missed_jobs;     /* workers may have run some of which the record knows nothing */
     bool is_rid_of_inherited; /* no job that an earlier process has forwarded waits any more */
     bool began_untaught;      /* no snapshot has told a duration */
-    /* It has then learned from such jobs, which are the longer ones, and their backlog still lasts. */
+    /* It has then learned from such jobs, which are the longer ones. Their backlog still lasts, or few jobs have followed. */
     bool has_learned_from_leftovers;
 };
 
