@@ -63,7 +63,8 @@ struct study {
     struct steps steps[N_STEPS];
     mono_t *in_period, *in_all; /* by the number of running jobs: for how long others queued */
     unsigned peak;
-    mono_t rest;     /* each run's duration includes it */
+    mono_t rest; /* each run's duration includes it */
+    bool is_sidecar;
     bool prefetches; /* a job may wait behind each running one, which FIFO must not inherit */
     /* Of the periods in which jobs queued throughout: the idle time of all workers, and the jobs that started. */
     double idle;
@@ -295,6 +296,19 @@ static void use_told_slots(struct pool *p, const struct slot_history *slot_histo
     }
 }
 
+/* Measured times overlap, above all while workers are replaced, and a short wait passes for a further worker. So the usual number
+ * must not exceed what the workers have told, in the whole record or around a period. */
+static void limit_to_told_slots(struct pool *p, const struct slot_history *slot_history)
+{
+    uint32_t most = slot_history_most(slot_history, p->begins_at, MONO_NEVER);
+    p->usual = most > 0 ? (unsigned)minimum(p->usual, most) : p->usual;
+    for (mono_t i = 0, at = p->begins_at; i < POOL_PERIODS; i++, at += p->period) {
+        uint32_t told = slot_history_most(slot_history, at, at + p->period + STATUS_LAGS);
+        if (p->workers[i] < 0 && told > 0 && told < p->usual)
+            p->workers[i] = (int32_t)told;
+    }
+}
+
 /* Until the first start, the workers were away, or had jobs from before the record. */
 static void await_first_start(struct pool *p, const struct study *s)
 {
@@ -320,6 +334,8 @@ static void infer(struct pool *p, struct study *s, const struct timeline *t,
     for (size_t i = 0; i < s->n_runs; i++)
         measured += (double)(s->runs[i].started_at - s->runs[i].arrived_at);
     fit_usual(s, p, measured, lasting_peak(s, slot_history));
+    if (s->is_sidecar)
+        limit_to_told_slots(p, slot_history);
     fit_gap(s, p, measured);
     if (t->measured == GAIN_HARBINGER && s->n_starts >= LEAST_STARTS && s->rest == 0)
         p->gap = mono_max(s->prefetches ? 0 : p->gap, (mono_t)(s->idle / (double)s->n_starts));
@@ -429,6 +445,7 @@ int pool_infer(struct pool *p, const struct timeline *t, const struct slot_histo
     mono_t *times = calloc((N_STEPS + 2) * room, sizeof *times);
     struct study s = {.runs = malloc(room * sizeof *s.runs),
                       .rest = rest,
+                      .is_sidecar = is_sidecar,
                       .prefetches = is_sidecar && t->measured == GAIN_HARBINGER};
     bool has_memory = times != NULL && s.runs != NULL;
     if (has_memory) {

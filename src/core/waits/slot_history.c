@@ -75,6 +75,15 @@ uint32_t slot_history_slots(const struct slot_history *s, mono_t from, mono_t to
     return least;
 }
 
+uint32_t slot_history_most(const struct slot_history *s, mono_t from, mono_t to)
+{
+    uint32_t most = 0;
+    for (size_t i = 0; i < s->n && s->shifts[i].begins_at <= to; i++)
+        if (end_of(s, i) > from && s->shifts[i].slots > most)
+            most = s->shifts[i].slots;
+    return most;
+}
+
 bool slot_history_falls(const struct slot_history *s, mono_t from, mono_t to)
 {
     for (size_t i = 1; i < s->n && s->shifts[i].begins_at <= to; i++)

@@ -35,6 +35,8 @@ void slot_history_note_kept(struct slot_history *s, uint32_t kept, mono_t now);
 
 /* The least number of slots in this time; 0 if it begins before the history. */
 uint32_t slot_history_slots(const struct slot_history *s, mono_t from, mono_t to);
+/* The largest number of slots in this time; 0 if none is known. */
+uint32_t slot_history_most(const struct slot_history *s, mono_t from, mono_t to);
 /* Whether the number of slots has fallen in this time. */
 bool slot_history_falls(const struct slot_history *s, mono_t from, mono_t to);
 /* The most kept slots in this time. The first shift also stands for the time before it. */
