@@ -61,6 +61,7 @@ struct replay {
     struct timeline *timeline;
     const struct waits_record *record;
     const struct pool *pool;
+    const struct tempo *tempo;
     const struct workflows *workflows;
     const struct gain_options *options;
     enum gain_order order;
@@ -445,10 +446,11 @@ static struct gain_line *line_to_start(struct replay *r, unsigned workers, mono_
 }
 
 /* How long the job keeps its slot. */
-static mono_t slot_time_of(struct replay *r, const struct timeline_job *j)
+static mono_t slot_time_of(struct replay *r, const struct timeline_job *j, mono_t now)
 {
+    mono_t duration = r->tempo != NULL ? tempo_duration(r->tempo, now, j->typical) : j->duration;
     double off = r->options->draw != 0 ? DRAWN_OFF * (2 * rng_unit(&r->luck) - 1) : 0;
-    return j->duration + (mono_t)(off * (double)j->duration) + r->pool->gap;
+    return duration + (mono_t)(off * (double)duration) + r->pool->gap;
 }
 
 static void run(struct replay *r, struct gain_attempt *a, mono_t now)
@@ -456,7 +458,7 @@ static void run(struct replay *r, struct gain_attempt *a, mono_t now)
     struct timeline_job *j = &r->timeline->jobs[a - r->attempts];
     j->started_at[r->order] = now;
     send_successors(r, j, now);
-    a->free_at = now + slot_time_of(r, j);
+    a->free_at = now + slot_time_of(r, j, now);
     heap_add(&r->busy, &a->node, is_free_before);
     r->n_started++;
 }
@@ -687,6 +689,7 @@ int replay_in_order(const struct replay_input *in, const struct gain_options *o,
     struct replay r = {.timeline = t,
                        .record = in->record,
                        .pool = &in->pool,
+                       .tempo = in->tempo,
                        .workflows = &in->workflows,
                        .options = o,
                        .order = order,

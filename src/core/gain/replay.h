@@ -10,6 +10,7 @@
  *
  * In a short record, or near full load, a moment's delay can change whom a job passes. So gain.c makes up to 16 more replays, the *draws*,
  * in which the slots become free a little earlier or later. Queues that share Celery's common prefetch also take random turns there.
+ * In every third draw, a slow time slows the jobs down that run in it (tempo.h).
  *
  * The sidecar's workers take jobs before they can start them. The replay keeps those in one line, in the order of their delivery, or in
  * one for each queue if the workers share their time. Their number is each worker's prefetch minus its slots, by the present statuses,
@@ -22,6 +23,7 @@
 
 #include "core/gain/pool.h"
 #include "core/gain/slots.h"
+#include "core/gain/tempo.h"
 #include "core/gain/workflows.h"
 
 struct replay_input {
@@ -30,7 +32,8 @@ struct replay_input {
     struct slots slots;
     struct pool pool;
     struct workflows workflows;
-    bool has_kept_slots; /* short workers have, in the measured order */
+    const struct tempo *tempo; /* NULL if each job keeps its duration */
+    bool has_kept_slots;       /* short workers have, in the measured order */
 };
 
 /* What a replay has seen of the reserve. */

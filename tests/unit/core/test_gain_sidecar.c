@@ -35,6 +35,7 @@ struct worker {
     unsigned n_held;
     mono_t ends_at; /* 0 until that has started */
     mono_t rests_until;
+    unsigned stalled_ms;
 };
 
 static struct world {
@@ -46,6 +47,7 @@ static struct world {
     unsigned first_call; /* earlier jobs are not theirs */
     unsigned rest_ms;    /* a worker pauses for about so long after each job */
     unsigned delay_ms;   /* a report comes up to so much later */
+    unsigned slow_ms;    /* for so long, the workers run at a quarter of their speed */
     bool tells_slots;
     const char *watched; /* a key */
     struct gain_options options;
@@ -175,12 +177,13 @@ static void work(struct worker *w)
     unsigned ms = fails ? j->fails_after_ms : j->ms;
     if (w->ends_at == 0)
         w->ends_at = world.now + ms * MONO_MS;
-    if (world.now < w->ends_at)
+    if (world.now < w->ends_at + w->stalled_ms * MONO_MS)
         return;
+    ms += w->stalled_ms;
     struct hb_settlement ack = {.id = w->held->id, .token = w->held->token, .duration_ms = ms};
     ck_assert_int_eq(hb_broker_ack(scheduler_broker(q->scheduler), &ack, world.now), HB_BROKER_OK);
     memmove(w->held, w->held + 1, --w->n_held * sizeof *w->held);
-    w->ends_at = 0;
+    w->ends_at = w->stalled_ms = 0;
     w->rests_until =
         world.now + (mono_t)(world.rest_ms * (60 + world.n_done * 37 % 100) / 100) * MONO_MS;
     j->has_failed = fails;
@@ -262,9 +265,11 @@ static struct said play(enum gain_order order)
             publish(&world.jobs[next++]);
         waits_staffed(world.queues->waits, world.tells_slots ? N_WORKERS : 0, 0, world.now);
         deliver();
-        for (struct worker *w = world.workers; w < world.workers + N_WORKERS; w++)
+        for (struct worker *w = world.workers; w < world.workers + N_WORKERS; w++) {
+            w->stalled_ms += w->n_held > 0 && ms < world.slow_ms && ms % 4 != 0;
             if (w->n_held > 0)
                 work(w);
+        }
     }
     struct gain g = ask();
     struct said s = said_by(&g);
@@ -603,6 +608,29 @@ START_TEST(a_forecast_that_rests_on_two_jobs_is_a_range)
 }
 END_TEST
 
+static void check_range(const struct said *s, double truth)
+{
+    ck_assert_msg(!s->is_doubted, "%s", s->verdict);
+    ck_assert_double_le(100 * s->watched_luck.least, truth + 5);
+    ck_assert_double_ge(100 * s->watched_luck.most, truth - 5);
+}
+
+/* The short jobs have gone first, so they were the slow ones. In FIFO, the first jobs of both kinds would have been. */
+START_TEST(a_slow_time_may_belong_to_other_jobs_in_the_other_order)
+{
+    struct rng rng = {1};
+    begin();
+    world.slow_ms = 30000;
+    world.watched = "-\037short";
+    for (unsigned i = 0; i < 200; i++)
+        plan(&rng, i, i % 5 == 2 ? "long" : "short", i % 5 == 2 ? 2000 : 250);
+    struct said fifo = play(GAIN_FIFO), ordered = play(GAIN_HARBINGER);
+    check_range(&fifo, change(fifo.watched_ms, ordered.watched_ms));
+    check_range(&ordered, change(fifo.watched_ms, ordered.watched_ms));
+    end();
+}
+END_TEST
+
 START_TEST(a_stream_that_passes_a_burst_is_not_taken_for_waiting_callers)
 {
     struct rng rng = {1};
@@ -806,6 +834,7 @@ Suite *suite(void)
         an_earlier_overload_does_not_hide_callers_that_have_just_begun,
         a_forecast_that_rests_on_two_jobs_is_a_range,
         the_forecast_for_one_large_burst_is_no_range,
+        a_slow_time_may_belong_to_other_jobs_in_the_other_order,
         a_stream_that_passes_a_burst_is_not_taken_for_waiting_callers,
         a_rare_kind_that_passes_a_flood_has_its_own_figures,
         a_pause_after_each_job_moves_with_the_job,
