@@ -631,6 +631,24 @@ START_TEST(a_slow_time_may_belong_to_other_jobs_in_the_other_order)
 }
 END_TEST
 
+/* A worker with four slots and a prefetch of four has been replaced, and its successor has shown only one slot so far. */
+START_TEST(a_new_worker_may_run_the_jobs_that_it_seems_to_hold)
+{
+    begin();
+    world.tells_slots = world.options.may_own_slots = true;
+    world.watched = "-\037short";
+    plan_burst(40, 1);
+    struct said fifo = play(GAIN_FIFO);
+    world.options.held_per_slot = N_WORKERS - 1;
+    waits_staffed(world.queues->waits, 1, 0, world.now);
+    struct gain g = ask();
+    struct said later = said_by(&g), ordered = play(GAIN_HARBINGER);
+    gain_fini(&g);
+    check_range(&later, change(fifo.watched_ms, ordered.watched_ms));
+    end();
+}
+END_TEST
+
 START_TEST(a_stream_that_passes_a_burst_is_not_taken_for_waiting_callers)
 {
     struct rng rng = {1};
@@ -835,6 +853,7 @@ Suite *suite(void)
         a_forecast_that_rests_on_two_jobs_is_a_range,
         the_forecast_for_one_large_burst_is_no_range,
         a_slow_time_may_belong_to_other_jobs_in_the_other_order,
+        a_new_worker_may_run_the_jobs_that_it_seems_to_hold,
         a_stream_that_passes_a_burst_is_not_taken_for_waiting_callers,
         a_rare_kind_that_passes_a_flood_has_its_own_figures,
         a_pause_after_each_job_moves_with_the_job,
