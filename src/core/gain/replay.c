@@ -453,10 +453,20 @@ static mono_t slot_time_of(struct replay *r, const struct timeline_job *j, mono_
     return duration + (mono_t)(off * (double)duration) + r->pool->gap;
 }
 
+/* A job that runs into an outage ends only after it. Nothing tells just when the outage began, so only the draws show that. */
+static mono_t start_that_counts(const struct replay *r, const struct timeline_job *j, mono_t now)
+{
+    mono_t ends_at = now + j->duration;
+    bool may_be_cut_off = r->options->draw != 0 && r->timeline->n_cut_off > 0;
+    for (mono_t until; may_be_cut_off && pool_workers_at(r->pool, ends_at, &until) == 0;)
+        ends_at = until;
+    return ends_at - j->duration;
+}
+
 static void run(struct replay *r, struct gain_attempt *a, mono_t now)
 {
     struct timeline_job *j = &r->timeline->jobs[a - r->attempts];
-    j->started_at[r->order] = now;
+    j->started_at[r->order] = start_that_counts(r, j, now);
     send_successors(r, j, now);
     a->free_at = now + slot_time_of(r, j, now);
     heap_add(&r->busy, &a->node, is_free_before);
