@@ -17,7 +17,8 @@
 /* RabbitMQ's count has a new worker's consumers by then. */
 #define COUNTED_AFTER (2 * MONO_S)
 
-#define SHARED_FOR (20 * MONO_S)
+/* Statuses are samples, so they can miss the short jobs of another queue for a while. */
+#define SHARED_FOR (60 * MONO_S)
 
 #define RESTS MONO_NEVER /* as `silent_at` */
 
