@@ -224,16 +224,18 @@ static bool stay_level(const struct arrivals *a)
            are_common(find_plateaus(a, (struct plateau){30, 1}), 0.15);
 }
 
-/* Callers that have only just begun weigh little beside an earlier backlog, but the latest arrivals show them. */
+/* Callers that have only just begun weigh little beside an earlier backlog, but the latest arrivals show them. Any backlog can rest for
+ * that long by chance, so a deep one, in which so few jobs change little, does not count. */
 static bool have_just_levelled(const struct arrivals *a)
 {
-    enum { LATEST = 16, AT_ONE_LEVEL = 11 };
+    enum { LATEST = 16, AT_ONE_LEVEL = 11, DEEP = 4 * LATEST };
     size_t n = a->timeline->n, n_periodic = 0, most_same = 0;
     for (size_t i = n - LATEST; n >= LATEST + 2 && i < n; i++) {
         size_t n_same = 0;
         for (size_t k = n - LATEST; k < n; k++)
             n_same += a->n_found[k] == a->n_found[i] && has_queued(a, k);
-        most_same = maximum(most_same, a->n_found[i] > a->n_workers + 2 ? n_same : 0);
+        if (a->n_found[i] > a->n_workers + 2 && a->n_found[i] < DEEP)
+            most_same = maximum(most_same, n_same);
         n_periodic += is_periodic(&a->timeline->jobs[i]);
     }
     return most_same >= AT_ONE_LEVEL && 2 * n_periodic < LATEST;
