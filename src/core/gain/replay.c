@@ -531,8 +531,11 @@ static int step(struct replay *r, mono_t *now)
     while (next_end(r) <= *now)
         end(r, *now);
     workers = short_slots_divide(&r->shorts, workers, others_of(r), *now);
-    while (result == 0 && next_arrival(r) <= *now && (result = arrive(r, *now)) == 0)
+    while (result == 0 && next_arrival(r) <= *now && (result = arrive(r, *now)) == 0) {
         fill_prefetch(r, workers, *now);
+        if (r->options->is_sidecar && r->n_held == 0 && r->n_busy < workers)
+            break; /* an idle worker gets the job before the next one of its burst is published */
+    }
     for (size_t i = 0; i < r->n_lines; i++)
         (void)hb_broker_tick(scheduler_broker(r->lines[i].scheduler), *now);
     if (result == 0 && r->has_one_line)
