@@ -87,6 +87,12 @@ def _spread(stream: typing.Iterator[Job], work_s: float, begins_at: float, secon
     return [(begins_at + seconds * number / len(jobs), job) for number, job in enumerate(jobs)]
 
 
+def rehearsal(scenario: Scenario) -> Plan:
+    """The warm-up alone, under other names."""
+    timed = [(due_at, job._replace(name=f"r{job.name[1:]}")) for due_at, job in plan(scenario).timed if job.is_of_warm_up]
+    return Plan(timed, None, warm_up_s(scenario))
+
+
 def plan(scenario: Scenario) -> Plan:
     """It is the same for both runs."""
     rng, queues, load_at = random.Random(str(scenario)), scenario.crew.intakes, warm_up_s(scenario)

@@ -1,7 +1,8 @@
 """Plays a scenario, and asks the daemon for its figures before, during and after each event, and while the backlog drains.
 
 The control plays in step with that run, so a busy machine slows both alike. It is plain RabbitMQ. But in shadow mode
-`harbinger gain` forecasts what ordering would do, so there the control is a sidecar that orders.
+`harbinger gain` forecasts what ordering would do, so there the control is a sidecar that orders. A forecast is for a daemon that
+has learned the jobs already, so that control first rehearses the warm-up.
 """
 import concurrent.futures
 import contextlib
@@ -52,6 +53,11 @@ class Run(Site):
             self.start_sidecar()
         self.add_worker()
         self.await_forwarding()
+
+    def rehearse(self, plan: jobs.Plan) -> None:
+        Producer(plan, self._send).produce()
+        self.await_end()
+        self.ledger.entries.clear()
 
     def add_worker(self) -> None:
         perform = functools.partial(self.ledger.perform, len(self.workers))
@@ -150,6 +156,8 @@ class Story(contextlib.ExitStack):
 
     def play(self) -> Record:
         self._in_both(Run.begin)
+        if self._scenario.mode == "shadow":
+            self._control.rehearse(jobs.rehearsal(self._scenario))
         producers = [self._threads.submit(run.producer.produce) for run in self._runs]
         self._look("under load", jobs.warm_up_s(self._scenario) + jobs.CALM_S - 1)
         for name in self._scenario.events:
