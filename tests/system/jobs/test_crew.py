@@ -206,7 +206,8 @@ def a_backlog_that_cannot_be_sorted_is_done_in_its_present_order():
         teach(group, daemon, {"short": 40, "long": 30000})
         wait_until(lambda: jobs(daemon)["work"]["unsorted"], what=lambda: jobs(daemon))
         equal(jobs(daemon)["ordered"], False)
-        assert _done_in(daemon)["p/short"] > 15 * 30000, jobs(daemon)
+        assert 20 * 30000 / 1.5 < _done_in(daemon)["p/short"] < 20 * 30000 * 1.5, jobs(daemon)  # behind all long jobs
+        equal(daemon.status()["work"]["passes"], 0)
 
 
 def slots_that_run_another_queues_jobs_are_busy_and_prefetched_jobs_wait():
