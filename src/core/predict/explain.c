@@ -54,6 +54,11 @@ double predictor_job_quantile_ms(const struct hb_predictor *p, double share)
     return histogram_quantile(p->layout, p->pooled, share);
 }
 
+uint64_t predictor_n_durations(const struct hb_predictor *p)
+{
+    return p->pooled->n;
+}
+
 double predictor_bin_end_ms(const struct hb_predictor *p, double quantile_ms)
 {
     for (unsigned i = 1; i < p->layout->bins; i++)

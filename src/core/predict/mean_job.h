@@ -8,5 +8,7 @@
 double predictor_mean_job_ms(const struct hb_predictor *p, double most_ms);
 /* A quantile of the same durations, of which there must be some. */
 double predictor_job_quantile_ms(const struct hb_predictor *p, double share);
+/* How many durations it has ever learned. */
+uint64_t predictor_n_durations(const struct hb_predictor *p);
 
 #endif
