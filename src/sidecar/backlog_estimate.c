@@ -24,7 +24,7 @@ struct queue_sight sidecar_sight(const struct queue *q)
 {
     const struct sidecar *s = sidecar_of(q);
     struct queue_depth_value intake = {0}, work = {0};
-    bool has_count = queue_depth_value(s->count.intake, &intake);
+    bool has_count = queue_depth_value(s->count.intake, &intake) && sidecar_has_counted_restored(s);
     bool follows_counts = s->decision.backoff_for < WAITS_COUNTS_LAST_FOR &&
                           (intake.waiting == 0 || (replica_queue_stats(q->replicas).peers == 0 &&
                                                    s->decision.intake_workers == 0));
