@@ -66,6 +66,7 @@ struct waits {
     /* The counts of RabbitMQ. The marks in `upstream` count the jobs that have left it in other ways too. */
     mono_t counted_until, last_seen_at;
     uint64_t n_gone, n_missing;
+    bool awaits_moved; /* no count has followed waits_moved_upstream */
 
     mono_t kept_at; /* see waits_keep_waiting */
     uint32_t n_lost_slots;
@@ -459,6 +460,7 @@ void waits_tick(struct waits *w, uint64_t backlog, uint64_t n_upstream, mono_t n
     marks_add(&w->tables->arrivals, w->last, now);
     if (now < w->counted_until)
         return;
+    w->awaits_moved = false;
     if (n_upstream == 0)
         w->tables->upstream.n = 0;
     marks_add(&w->tables->upstream, w->last + w->n_gone + n_upstream, now);
@@ -565,6 +567,8 @@ void waits_keep_slots(struct waits *w, uint32_t kept, mono_t now)
  * what is missing twice in a row is taken for gone.
  *
  * Jobs can come and go between two counts. Those that wait now came after them, however long ago the last count was.
+ *
+ * New jobs mix with moved ones while those are on their way. If there are any, no place in the queue is known to have an old job.
  */
 void waits_counted(struct waits *w, uint64_t n_upstream, mono_t now)
 {
@@ -574,8 +578,11 @@ void waits_counted(struct waits *w, uint64_t n_upstream, mono_t now)
     if (w->tables == NULL && (n_upstream == 0 || !make_tables(w, now)))
         return;
     struct marks *marks = &w->tables->upstream;
-    struct mark latest = marks->n > 0 ? marks->v[marks->n - 1] : (struct mark){0};
     uint64_t arrived = w->last + w->n_gone;
+    if (w->awaits_moved && arrived + n_upstream > marks->v[0].count)
+        marks->v[0].at = now;
+    w->awaits_moved = false;
+    struct mark latest = marks->n > 0 ? marks->v[marks->n - 1] : (struct mark){0};
     if (arrived > latest.count && w->last_seen_at > latest.at)
         marks_add(marks, arrived, w->last_seen_at);
     uint64_t missing =
@@ -606,6 +613,7 @@ void waits_moved_upstream(struct waits *w, uint64_t n_jobs, mono_t now)
     if (w->tables == NULL || w->last_seen_at == 0)
         return;
     w->counted_until = now + WAITS_COUNTS_LAST_FOR;
+    w->awaits_moved = true;
     w->tables->upstream.n = 0;
     marks_add(&w->tables->upstream, w->last + w->n_gone + n_jobs, w->last_seen_at);
 }

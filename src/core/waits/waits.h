@@ -137,7 +137,8 @@ void waits_counted_exactly(struct waits *w, uint64_t n_upstream, mono_t now);
 /* Call it before a count. Other consumers may have taken so many of the jobs that the previous one has found, and new jobs can hide that.
  * Returns whether there were any. The jobs that remain may then be older than they seem. */
 bool waits_taken_upstream(struct waits *w, uint64_t n_jobs);
-/* So many jobs have gone back from the work queue to the empty intake, and will arrive again. None is younger than the latest one. */
+/* So many jobs have gone back from the work queue to the empty intake, and will arrive again. None is younger than the latest one.
+ * That dates them only if the next count finds no others. */
 void waits_moved_upstream(struct waits *w, uint64_t n_jobs, mono_t now);
 
 /* ---- what was measured ---- */

@@ -179,6 +179,26 @@ START_TEST(jobs_that_leave_rabbitmq_otherwise_do_not_age_later_ones)
 }
 END_TEST
 
+START_TEST(moved_jobs_keep_their_age_unless_new_ones_have_mixed_with_them)
+{
+    begin();
+    arrive("a", AT(1000));
+    waits_moved_upstream(w, 2, AT(30000));
+    waits_counted_exactly(w, 2, AT(30100));
+    waits_counted_exactly(w, 3, AT(31000));
+    ck_assert_int_eq(pass(32000), 1000);
+    end();
+
+    begin();
+    arrive("a", AT(1000));
+    waits_moved_upstream(w, 2, AT(30000));
+    waits_counted_exactly(w, 4, AT(30100));
+    for (int i = 0; i < 4; i++)
+        ck_assert_int_eq(pass(32000), 30100);
+    end();
+}
+END_TEST
+
 START_TEST(the_record_and_its_kinds_are_bounded)
 {
     struct waits_record r;
@@ -408,6 +428,7 @@ Suite *suite(void)
                                   the_time_in_the_intake_counts,
                                   a_passed_job_arrives_when_the_count_grew_to_include_it,
                                   jobs_that_leave_rabbitmq_otherwise_do_not_age_later_ones,
+                                  moved_jobs_keep_their_age_unless_new_ones_have_mixed_with_them,
                                   the_record_and_its_kinds_are_bounded,
                                   a_record_that_starts_over_is_whole_until_it_forgets_a_job,
                                   a_new_record_can_keep_the_jobs_that_still_wait,
