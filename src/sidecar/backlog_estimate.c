@@ -261,11 +261,10 @@ static void describe_health(struct backlog_estimate *s, const struct queue *q,
 }
 
 /* A pass may begin to pay with the next samples. */
-static bool may_come_to_sort(const struct sidecar *s, const struct work_stats *work)
+static bool may_come_to_sort(const struct sidecar *s)
 {
     const struct backlog_sample_forecast *f = &s->sorting.forecast;
-    return s->conf->mode == CONF_MODE_PREDICTIVE &&
-           (work->is_learning || f->sorted_ms < 0.9 * f->now_ms);
+    return s->conf->mode == CONF_MODE_PREDICTIVE && f->sorted_ms < 0.9 * f->now_ms;
 }
 
 static void describe_order(struct backlog_estimate *s, const struct sidecar *sidecar,
@@ -279,7 +278,8 @@ static void describe_order(struct backlog_estimate *s, const struct sidecar *sid
     s->doubts.is_sorting = work->is_sorting;
     bool can_sort = sort_blocker != FORWARD_QUEUE_RULES && sort_blocker != FORWARD_TENANTS;
     s->forecast.may_sort = can_sort && sidecar->conf->mode == CONF_MODE_PREDICTIVE;
-    s->forecast.will_sort = can_sort && (is_misplaced || may_come_to_sort(sidecar, work));
+    s->forecast.will_sort = can_sort && (is_misplaced || may_come_to_sort(sidecar));
+    s->forecast.is_learning = work->is_learning;
 }
 
 /* A worker takes a second prefetch from the intake while the daemon does not. Those jobs can wait behind a whole prefetch of forwarded ones,

@@ -158,6 +158,8 @@ enum { ENOUGH_SAMPLES = 20 };
 #define WIDE_SPREAD 0.7
 /* If only a kind's long jobs have been seen, its mean may be this share of theirs. */
 #define OF_LONG_JOBS 0.33
+/* No order of the rest of a backlog changes its mean latency by a fifth. */
+#define NEARLY_ALL 0.9
 
 /* A job of an unseen kind counts as a mean one. That holds if the usual durations are alike, or if the jobs that have come just before it
  * in the same backlog have had that mean, which `sample_ms` gives unless it is negative. */
@@ -205,6 +207,16 @@ static bool may_be_sifted(const struct inventory *inv, const struct inventory_ki
 static bool may_be_moved(const struct inventory *inv, const struct inventory_kind *k)
 {
     return is_new(k) || may_be_sifted(inv, k) || (k->n_valued > 0 && k->spread > WIDE_SPREAD);
+}
+
+/* A pass must save a fifth of the latency. Whatever is learned, it cannot if one plain kind has nearly all the jobs and the work. */
+static bool is_uniform(const struct inventory *inv, struct demand total)
+{
+    FOR_EACH_KIND (k, inv)
+        if (k->waiting >= NEARLY_ALL * total.waiting &&
+            k->waiting * k->estimate_ms >= NEARLY_ALL * total.work_ms)
+            return k->spread <= WIDE_SPREAD && !may_be_moved(inv, k);
+    return false;
 }
 
 /* Of the jobs that have begun, it is the long ones that still run. */
@@ -471,6 +483,7 @@ void forecast_finish(struct inventory *inv, struct demand total, struct forecast
                        .has_piles = inventory_n_piled(inv, total) >= 0.5,
                        .work = weigh_backlog(inv, total)};
     double floor_ms = 0;
+    bool may_pay = facts.may_sort && !is_uniform(inv, total);
     note_running(&f);
     if (facts.n_uncounted > 0 && f.longest_ms == 0) /* no kind tells what those jobs are */
         f.longest_ms =
@@ -484,7 +497,7 @@ void forecast_finish(struct inventory *inv, struct demand total, struct forecast
         if (is_served(k) && facts.all_slots > 0) {
             f.shortest_ms = fmin(f.shortest_ms, cost_of(inv, k).work_ms);
             floor_ms = fmax(floor_ms, soonest_ms(&f, k));
-            f.facts.will_sort = f.facts.will_sort || (facts.may_sort && may_be_moved(inv, k));
+            f.facts.will_sort |= may_pay && (facts.is_learning || may_be_moved(inv, k));
             f.expiring_ms += expiring_ms(&f, k);
         }
     }

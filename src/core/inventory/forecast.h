@@ -30,7 +30,8 @@ struct forecast_facts {
     bool
         favours_short; /* without a known order; the shortest kind is then done long before the last */
     bool may_sort;     /* once more is known of the kinds */
-    bool will_sort;    /* the kinds' places in the line may change */
+    bool is_learning;   /* no estimate is trusted yet */
+    bool will_sort;     /* the kinds' places in the line may change */
     bool guesses_slots; /* nothing has shown how many some workers have */
     bool has_leavers;   /* some of the slots may be gone */
 };

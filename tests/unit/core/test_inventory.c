@@ -454,6 +454,27 @@ static void line_up(double n_waiting, struct forecast_facts facts)
     sum_up(facts);
 }
 
+START_TEST(a_new_kind_keeps_its_place_in_a_backlog_that_no_pass_can_improve)
+{
+    struct forecast_facts learns = with_slots(1);
+    learns.may_sort = learns.is_learning = true;
+    begin();
+    teach("export", 2000, 200);
+    teach("mail", 40, 200);
+    for (int i = 0; i < 20; i++)
+        forward_at_level("export", 2, AT(90));
+    forward_at_level("new", 2, AT(95));
+    line_up(21, learns);
+    ck_assert_int_eq(figures_of("new")->done_in_ms.is, FIGURE_AT_LEAST);
+    ck_assert_double_gt(figures_of("new")->done_in_ms.value, 30000);
+    for (int i = 0; i < 10; i++)
+        forward_at_level("mail", 2, AT(96));
+    line_up(31, learns);
+    ck_assert_double_lt(figures_of("mail")->done_in_ms.value, 1000);
+    end();
+}
+END_TEST
+
 /* The backlog was forwarded in its order of arrival, and then a new kind has overtaken it. */
 START_TEST(a_kind_is_done_when_its_last_job_has_had_its_turn)
 {
@@ -743,6 +764,7 @@ Suite *suite(void)
         a_job_passes_only_those_of_its_own_queue,
         a_few_durations_give_only_a_bound_for_many_jobs,
         a_backlog_may_be_done_sooner_if_its_jobs_can_expire_by_then,
+        a_new_kind_keeps_its_place_in_a_backlog_that_no_pass_can_improve,
         a_kind_is_done_when_its_last_job_has_had_its_turn,
         jobs_that_have_left_the_work_queue_wait_only_inside_a_worker,
         jobs_of_unseen_kinds_are_mean_ones_only_if_something_shows_that,
