@@ -34,6 +34,18 @@ static void end_career(struct world *w, unsigned job, unsigned outcome)
         b->reads_at = w->now + LAST_READ;
 }
 
+/* A worker that finishes its last job may count as a slot or not. */
+static void count_worker(const struct world *w, unsigned worker, struct truths *t)
+{
+    const struct member *m = &w->site->members[worker];
+    bool stays = m->role != ROLE_NONE, is_there = stays || m->n_jobs > 0;
+    bool is_busy = is_there && (w->site->book->other_job > 0 || ledger_is_running(w, worker));
+    t->slots.least += stays;
+    t->slots.most += is_there;
+    t->busy.least += stays && is_busy;
+    t->busy.most += is_busy;
+}
+
 /* The samples would miss the moment between two jobs, in which a worker may send its status. */
 static void note_gap(struct world *w)
 {
@@ -46,6 +58,20 @@ static void note_gap(struct world *w)
     *least = fmin(*least, n_busy);
 }
 
+/* They would also miss a short overlap of a leaving worker's last job with its successor's first. Call it as that last job ends. */
+static void note_overlap(struct world *w, bool has_run_until_now)
+{
+    struct book *b = w->site->book;
+    struct truths t = {.busy.most = has_run_until_now && b->other_job == 0};
+    if (b->n_samples == 0)
+        return;
+    for (unsigned k = 0; k < MAX_WORKERS; k++)
+        count_worker(w, k, &t);
+    struct truths *latest = &b->samples[(b->n_samples - 1) % RECENT_SAMPLES];
+    latest->slots.most = fmax(latest->slots.most, t.slots.most);
+    latest->busy.most = fmax(latest->busy.most, t.busy.most);
+}
+
 void ledger_note_end(struct world *w, const struct worker *k, const struct task *t,
                      enum settlement how)
 {
@@ -54,6 +80,8 @@ void ledger_note_end(struct world *w, const struct worker *k, const struct task 
     struct desk *desk = &w->site->book->desks[k - w->workers];
     desk->ended_at = w->now;
     note_gap(w);
+    if (w->site->members[k - w->workers].role == ROLE_NONE)
+        note_overlap(w, w->now == desk->begins_at + t->takes);
     if (c->outcome != CAREER_OPEN || c->n_attempts == MOST_ATTEMPTS)
         return;
     c->attempts[c->n_attempts++] = (struct attempt){entered_at(w, job), desk->begins_at, w->now};
@@ -121,18 +149,6 @@ static void count_job(const struct world *w, unsigned job, enum place place, enu
         return;
     t->waiting[row].least++;
     t->oldest[row].least = fmax(t->oldest[row].least, seconds(w->now - entered_at(w, job)));
-}
-
-/* A worker that finishes its last job may count as a slot or not. */
-static void count_worker(const struct world *w, unsigned worker, struct truths *t)
-{
-    const struct member *m = &w->site->members[worker];
-    bool stays = m->role != ROLE_NONE, is_there = stays || m->n_jobs > 0;
-    bool is_busy = is_there && (w->site->book->other_job > 0 || ledger_is_running(w, worker));
-    t->slots.least += stays;
-    t->slots.most += is_there;
-    t->busy.least += stays && is_busy;
-    t->busy.most += is_busy;
 }
 
 static struct truths take_sample(const struct world *w, const enum place places[STORY_JOBS])
