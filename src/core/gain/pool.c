@@ -421,8 +421,10 @@ static bool has_moved_far(const struct study *s)
     return (double)farthest > FAR_SHARE * (double)longest;
 }
 
-/* Leaves the runs in the order of their arrival. Jobs that still wait may have been overtaken too. */
-static bool is_reordered(struct study *s, const struct pool *p, const struct timeline *t)
+/* Leaves the runs in the order of their arrival. Jobs that still wait may have been overtaken too. A few of them may be running unseen
+ * instead, but not in all of the `told` slots, because the later jobs have needed one. */
+static bool is_reordered(struct study *s, const struct pool *p, const struct timeline *t,
+                         uint32_t told)
 {
     double measured = total_wait(s, p);
     for (struct run *r = s->runs; r < s->runs + s->n_runs; r++)
@@ -432,7 +434,8 @@ static bool is_reordered(struct study *s, const struct pool *p, const struct tim
     size_t n_overtaken = 0;
     for (const struct timeline_job *j = t->jobs; j < t->jobs + t->n; j++)
         n_overtaken += j->started_at[t->measured] == MONO_NEVER && j->arrived_at <= latest;
-    return n_overtaken > p->usual || fabs(total_wait(s, p) - measured) > SAME_WAIT * measured ||
+    size_t most_unseen = told > 0 ? minimum(p->usual, told - 1) : p->usual;
+    return n_overtaken > most_unseen || fabs(total_wait(s, p) - measured) > SAME_WAIT * measured ||
            has_moved_a_kind(s) || has_moved_far(s);
 }
 
@@ -458,7 +461,8 @@ int pool_infer(struct pool *p, const struct timeline *t, const struct slot_histo
             limit_gap(p, &s);
         if (t->measured == GAIN_HARBINGER)
             add_idle_time(p, slot_history, &s);
-        p->is_reordered = is_reordered(&s, p, t);
+        p->is_reordered =
+            is_reordered(&s, p, t, slot_history_most(slot_history, p->begins_at, MONO_NEVER));
         p->gap += rest;
     }
     free(times);
