@@ -170,6 +170,15 @@ uint8_t work_priority_in(const struct work_view *v, enum tier tier, unsigned lev
     return (uint8_t)(work.kind == PRIORITIES_TWO && slot > 0 ? work.standard + 1U : slot);
 }
 
+unsigned work_last_merged_level(const struct work_view *v)
+{
+    unsigned level = 0;
+    while (level + 1 < v->conf->levels &&
+           work_priority(v, level + 1, -1) == work_priority(v, 0, -1))
+        level++;
+    return level;
+}
+
 unsigned work_rationed_level(const struct work_view *v, struct credit *credit, unsigned level,
                              int64_t producer)
 {

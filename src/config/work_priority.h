@@ -92,6 +92,9 @@ uint8_t work_priority(const struct work_view *v, unsigned level, int64_t produce
 uint8_t work_priority_in(const struct work_view *v, enum tier tier, unsigned level,
                          int64_t producer);
 
+/* The last level that the work queue serves like the first, for a job without a priority. It is 0 unless levels are merged. */
+unsigned work_last_merged_level(const struct work_view *v);
+
 /* The level with which a new job is published: the last one if the work queue has two priorities and the job cannot pay for
  * the high one. Priorities that come from the producer or from `work.priorities` are not rationed. */
 unsigned work_rationed_level(const struct work_view *v, struct credit *credit, unsigned level,

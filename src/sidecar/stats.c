@@ -246,5 +246,6 @@ void sidecar_measure(const struct queue *q, struct wait_recorder_facts *out, mon
     out->held_per_slot = worker_registry_held_per_slot(s->registry, q->wait_recorder.held_per_slot);
     out->has_tiers = work.has_tiers;
     out->is_fifo = work.is_fifo;
+    out->first_level = work_last_merged_level(&s->rules.view);
     out->has_two_priorities = work.has_two_priorities;
 }

@@ -590,8 +590,8 @@ static int make_line(struct replay *r, struct gain_line *l, const struct buf *sn
     deadlines_init(&l->deadlines);
     if (r->keeps_deadlines)
         pipeline_keep_deadlines(l->pipeline, &l->deadlines);
-    struct scheduler_options scheduler = {.pipeline = l->pipeline,
-                                          .broker = broker_options_of(r, o)};
+    struct scheduler_options scheduler = {
+        .pipeline = l->pipeline, .broker = broker_options_of(r, o), .first_level = o->first_level};
     l->scheduler = scheduler_new(&scheduler, &err);
     return l->scheduler != NULL ? 0 : err.code;
 }

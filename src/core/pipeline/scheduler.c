@@ -18,7 +18,7 @@ struct scheduler {
 static unsigned level_of(const struct scheduler *s, const struct decision *decision)
 {
     if (!decision->keep_priority)
-        return decision->level;
+        return (unsigned)maximum(decision->level, s->options.first_level);
     unsigned lowest = s->options.broker.levels - 1;
     return decision->priority < lowest ? lowest - decision->priority : 0;
 }

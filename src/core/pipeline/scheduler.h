@@ -25,6 +25,7 @@ struct scheduler;
 struct scheduler_options {
     struct pipeline *pipeline;       /* borrowed; it must have as many levels as the broker */
     struct hb_broker_options broker; /* its `workload` is ignored: the pipeline's is used */
+    unsigned first_level;            /* the pipeline's levels before this one are served like it */
 
     /* A message with an owner has left the broker (struct hb_broker_events). May be NULL. */
     void (*ended)(void *ctx, void *owner, const struct hb_end *end, int64_t now);

@@ -202,6 +202,7 @@ static int describe(void *ctx, struct waits_record *record, struct gain_options 
         .has_pools = m->has_pools,
         .hides_prefetch = m->hides_prefetch,
         .is_fifo = m->is_fifo,
+        .first_level = m->first_level,
         .high_per_normal = m->has_two_priorities ? QUEUE_HIGH_PER_NORMAL : 0,
         .rations = m->conf->work.priorities.n == 0,
         .predictor = *hb_predictor_options(pipeline_predictor(m->pipeline)),
@@ -287,6 +288,7 @@ void wait_recorder_tick(struct wait_recorder *m, const struct wait_recorder_fact
     m->short_workers = facts->short_workers;
     m->hides_prefetch = facts->hides_prefetch;
     m->is_fifo = facts->is_fifo;
+    m->first_level = facts->first_level;
     m->has_two_priorities = facts->has_two_priorities;
     size_t n_queues = facts->n_queues > 0 ? facts->n_queues : 1;
     waits_set_limit(m->waits, m->conf->memory.gain_jobs / n_queues);

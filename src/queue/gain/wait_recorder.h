@@ -30,6 +30,7 @@ struct wait_recorder {
     struct queue_priorities priorities;
     struct replay_order order;
     bool is_bypassed, is_fifo, has_two_priorities, has_tiers, shares_time;
+    unsigned first_level;
     double held_per_slot;
     bool hides_prefetch, may_own_slots, has_pools;
     struct gain_short_workers short_workers;
@@ -66,6 +67,7 @@ struct wait_recorder_facts {
     uint32_t slots, idle_slots, kept_slots;      /* see slot_history.h */
     bool is_bypassed;                            /* some workers do not come through Harbinger */
     bool is_fifo, has_two_priorities, has_tiers; /* the priorities of a work queue */
+    unsigned first_level;                        /* as in struct gain_options */
 };
 
 /* The wait recorder must not move, and the pipeline must not have had a job. Returns 0 or ERR_NOMEM. */
