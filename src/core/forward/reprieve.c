@@ -22,20 +22,24 @@ void reprieve_counted(struct reprieve *r, uint64_t n_waiting, mono_t now)
     if (n_waiting == 0) {
         r->was_empty = true;
         r->empty_at = now;
+        r->last_involved = minimum(r->last_involved, r->newest);
         return;
     }
     mono_t backlog_for = r->was_empty ? now - r->empty_at : MONO_NEVER;
     if (backlog_for >= r->backlog_for) {
         r->backlog_for = backlog_for;
         r->forgets_at = now + LINGERS_FOR;
+        r->last_involved = UINT64_MAX;
     }
 }
 
 bool reprieve_grant(struct reprieve *r, struct reprieve_job job, mono_t now)
 {
-    bool is_granted = now < r->forgets_at &&
-                      r->backlog_for >= reprieve_patience(job.n_deliveries) / 2 &&
-                      (job.has_overtaken || r->has_granted || job.has_replicas);
-    r->has_granted = r->has_granted || is_granted;
-    return is_granted;
+    bool may_have_waited = job.number <= r->last_involved && (job.has_overtaken || r->has_granted);
+    if (now >= r->forgets_at || r->backlog_for < reprieve_patience(job.n_deliveries) / 2 ||
+        !(may_have_waited || job.has_replicas))
+        return false;
+    r->has_granted = true;
+    r->last_involved = maximum(r->last_involved, r->newest);
+    return true;
 }

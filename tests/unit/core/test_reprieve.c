@@ -71,11 +71,37 @@ START_TEST(a_job_of_the_last_level_is_reprieved_only_if_an_older_one_may_follow_
 }
 END_TEST
 
+static bool grants_job(struct reprieve *r, uint64_t number)
+{
+    struct reprieve_job job = overtaker;
+    job.number = number;
+    return reprieve_grant(r, job, at(LONG_S + 10));
+}
+
+START_TEST(a_job_that_comes_after_the_backlog_and_its_reprieves_gets_none)
+{
+    struct reprieve r = after_backlog(LONG_S);
+    r.newest = 100;
+    reprieve_counted(&r, 0, at(LONG_S + 1));
+    r.newest = 110;
+    reprieve_counted(&r, 5, at(LONG_S + 2));
+    reprieve_counted(&r, 0, at(LONG_S + 3));
+    ck_assert(!grants_job(&r, 101));
+    ck_assert(grants_job(&r, 100));
+    r.newest = 120;
+    ck_assert(!grants_job(&r, 111));
+    ck_assert(grants_job(&r, 110));
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
         a_backlog_is_long_once_it_can_have_cost_half_of_the_deliveries,
-        an_inherited_backlog_is_long, a_reprieve_outlasts_the_backlog_by_a_minute,
-        a_job_of_the_last_level_is_reprieved_only_if_an_older_one_may_follow_it, NULL};
+        an_inherited_backlog_is_long,
+        a_reprieve_outlasts_the_backlog_by_a_minute,
+        a_job_of_the_last_level_is_reprieved_only_if_an_older_one_may_follow_it,
+        a_job_that_comes_after_the_backlog_and_its_reprieves_gets_none,
+        NULL};
     return suite_of("reprieve", tests);
 }
