@@ -829,6 +829,33 @@ START_TEST(dead_jobs_are_diverted_before_the_intake_is_left_to_workers_without_t
 }
 END_TEST
 
+START_TEST(a_quiet_replica_causes_no_detour_until_a_worker_leaves)
+{
+    struct replica r = forwarding_to(2);
+    r.facts.publishing.has_confirms = true;
+    r.facts.replicas = (struct forward_replicas){.n = 1, .consumers = 1, .overdue = 1};
+    set_consumers(&r, 4, 2);
+    pass(&r, 60);
+    ck_assert(!r.d.diverts && is_stopped_by(&r, FORWARD_INTAKE_WORKERS));
+    set_consumers(&r, 4, 1);
+    count(&r);
+    ck_assert(r.d.diverts);
+}
+END_TEST
+
+START_TEST(a_replica_that_falls_quiet_later_ends_no_detour)
+{
+    struct replica r = forwarding_to(2);
+    r.facts.publishing.has_confirms = true;
+    r.facts.replicas = (struct forward_replicas){.n = 1, .consumers = 1};
+    set_consumers(&r, 4, 2);
+    pass(&r, 60);
+    r.facts.replicas.overdue = 1;
+    count(&r);
+    ck_assert(r.d.diverts);
+}
+END_TEST
+
 /* A job that dies while the way back changes is dead-lettered twice. */
 START_TEST(the_detour_ends_before_the_first_job_is_forwarded_again)
 {
@@ -1078,6 +1105,8 @@ Suite *suite(void)
         too_few_workers_do_not_keep_a_work_queue_that_drops_jobs_open,
         a_work_queue_that_drops_jobs_starves_no_worker_of_its_own,
         dead_jobs_are_diverted_before_the_intake_is_left_to_workers_without_the_package,
+        a_quiet_replica_causes_no_detour_until_a_worker_leaves,
+        a_replica_that_falls_quiet_later_ends_no_detour,
         the_detour_ends_before_the_first_job_is_forwarded_again,
         a_work_queue_without_priorities_gets_jobs_only_for_its_own_workers,
         a_queue_that_drops_its_head_is_left_alone_unless_a_worker_would_starve,
