@@ -8,7 +8,8 @@ queue and acks it on the confirm. The variants run one after the other, so that 
 The idle figures are taken once the workers have had nothing to do for a while. A busy round then publishes persistent jobs of
 256 bytes to all queues in turn. Each takes half a second, and two are unfinished for each worker, so a queue has the same load
 in both fleets. A second busy round has a producer that asks for confirms. A flood has empty jobs, 1,000 of them unfinished:
-there the small fleet's queues are deeper, and RabbitMQ handles their jobs in larger batches. A result is the median of the rounds.
+there the small fleet's queues are deeper, and RabbitMQ handles their jobs in larger batches. A result is the median of
+the rounds.
 """
 import contextlib
 import dataclasses
@@ -177,8 +178,8 @@ def measure(plan: Plan, variant: str, queues: int, n_workers: int) -> Figures:
         flood, busy = Load(plan.flood, WINDOW, 0), Load(plan.jobs_per_worker * n_workers, 2 * n_workers, plan.job_ms)
         loads = {"flood_": flood, "": busy, "confirmed_": busy._replace(confirms=True)}
         run_round(flood, workers, daemon)  # only warms up
-        rounds = [{prefix + name: value for prefix, load in loads.items() for name, value in run_round(load, workers, daemon).items()}
-                  for _ in range(plan.rounds)]
+        rounds = [{prefix + name: value for prefix, load in loads.items()
+                   for name, value in run_round(load, workers, daemon).items()} for _ in range(plan.rounds)]
         if daemon:  # jobs that went straight to the workers would cost less
             published = sum(value for name, value in daemon.metrics().items()
                             if name.startswith("harbinger_work_published_total"))
