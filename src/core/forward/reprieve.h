@@ -29,8 +29,8 @@ struct reprieve {
     mono_t forgets_at;  /* shortly after its end */
     bool has_granted;   /* during that backlog */
     uint64_t newest;    /* the number of the latest forwarded job; the caller sets it */
-    uint64_t
-        last_involved; /* the newest job at that backlog's end or latest reprieve, or UINT64_MAX while it lasts */
+    /* The newest job at that backlog's end or latest reprieve, or UINT64_MAX while it lasts. */
+    uint64_t last_involved;
 };
 
 struct reprieve_job {
