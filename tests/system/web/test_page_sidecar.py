@@ -49,7 +49,7 @@ def it_lists_a_celery_worker_and_its_tasks() -> None:
         shop.run("[sleep.delay(600).id for _ in range(12)]")
         page.wait_column("#running", ["shop@host"] * 2, 1)
         for column, wanted in enumerate(("shop@host", "2", "2")):
-            page.wait_column("#crew", [wanted], column)
+            page.wait_column("#registry", [wanted], column)
         equal(page.text("#running .name"), "sleep")
         page.wait_text("#tiles", "2 of 2 busy, ")
         page.wait_column("#kinds", ["sleep"])
@@ -72,8 +72,8 @@ def it_lists_a_worker_with_the_package_and_its_long_job() -> None:
         group.callback(worker.kill)
         with Page(daemon) as page:
             page.wait_text("#running", "p/export")
-            page.wait_text("#crew", f":{worker.pid}")
-            equal(page.column("#running", 1), page.column("#crew"))
+            page.wait_text("#registry", f":{worker.pid}")
+            equal(page.column("#running", 1), page.column("#registry"))
             page.wait_column("#waiting", ["5"], 1)
             wait_until(lambda: page.column("#waiting", 4)[0].endswith(" min"), what=lambda: page.text("#waiting"))
             page.check_looks("sidecar-package")
@@ -92,13 +92,13 @@ def a_workers_name_stays_text_and_its_panels_leave_with_it() -> None:
         wait_for(daemon, "work.obstacle", "")
         with Page(daemon) as page:
             wait_until(lambda: is_shown_after([{"queue": JOBS, "slots": 4, "busy": 3, "running": []}]), what="the worker")
-            assert page.column("#crew")[0].startswith("<img src=x>"), page.text("#crew")
+            assert page.column("#registry")[0].startswith("<img src=x>"), page.text("#registry")
             equal(page.run("return document.querySelectorAll('main img').length"), 0)
             assert "No job runs" not in page.text("#running-card")
             assert all("<img src=" in text for text in _commands(daemon))
             page.check_looks("sidecar-names")
             wait_until(lambda: is_shown_after([{"queue": JOBS, "slots": 1, "only": "short", "is_short": True}])
-                       and page.column("#crew")[0].endswith("short worker"), what=lambda: page.text("#crew"))
+                       and page.column("#registry")[0].endswith("short worker"), what=lambda: page.text("#registry"))
             wait_until(lambda: not is_shown_after([]), what="no worker")
             equal(page.text("#running-card"), "")
 

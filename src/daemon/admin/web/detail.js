@@ -84,16 +84,16 @@ const workerColumns = [
   numbers("Delivered", row => row.delivered, count, { minor: true, help: "To the whole connection" }),
 ];
 
-/** @param {CrewWorker} worker */
-function crewName(worker) {
+/** @param {RegisteredWorker} worker */
+function registeredName(worker) {
   if (worker.only !== "short") return name(worker.name);
   const role = worker.is_short ? "short worker" : "short worker, runs all jobs for now";
   return element("div", "", element("div", "", name(worker.name)), element("small", "muted", role));
 }
 
-/** @type {import("./table.js").Column<CrewWorker>[]} */
-const crewColumns = [
-  { title: "Worker", sortBy: row => row.name, show: crewName },
+/** @type {import("./table.js").Column<RegisteredWorker>[]} */
+const registryColumns = [
+  { title: "Worker", sortBy: row => row.name, show: registeredName },
   numbers("Slots", row => row.slots, count, { optional: true, help: "Jobs that it can run at once" }),
   numbers("Running", row => row.running, count, { optional: true, help: "Jobs of this queue" }),
   numbers("Prefetch", row => row.prefetch, count, { optional: true, help: "Jobs that it takes at most, with the running ones" }),
@@ -111,7 +111,7 @@ const kinds = new Table(byId("kinds"), kindColumns, {
   filter: { input: byId("kinds-filter"), text: row => row.name },
 });
 const workers = new Table(byId("workers"), workerColumns, { sortedBy: "Worker" });
-const crew = new Table(byId("crew"), crewColumns, { sortedBy: "Worker" });
+const registry = new Table(byId("registry"), registryColumns, { sortedBy: "Worker" });
 const reasons = new Table(byId("parked"), parkedColumns, { sortedBy: "Jobs" });
 
 /**
@@ -187,10 +187,10 @@ function showWorkers(queue, detail) {
   const areOutOfSight = queue.backend === "sidecar" || (queue.passed_through && queue.workers !== 0);
   byId("workers-card").hidden = areOutOfSight && (listed || detail.workers).length === 0;
   byId("workers").hidden = listed !== null;
-  byId("crew").hidden = listed === null;
+  byId("registry").hidden = listed === null;
   if (listed !== null) {
     fill(byId("workers-count"), count(listed.length), others > 0 ? `, and ${counted(others, "unlisted consumer")}` : "");
-    crew.show(listed, "");
+    registry.show(listed, "");
     return;
   }
   const grpc = detail.grpc_connections > 0 ? `; the daemon has ${counted(detail.grpc_connections, "gRPC connection")}` : "";

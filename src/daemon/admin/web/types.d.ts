@@ -72,13 +72,13 @@ interface Jobs extends QueueName, Inexact {
   elsewhere: (Waiting & { place: string })[];
   running: RunningJob[] | null;
   /** The sidecar's. Null with the proxy, and whenever `running` is. */
-  workers: CrewWorker[] | null;
+  workers: RegisteredWorker[] | null;
   unlisted_consumers: number;
   /** Null with the proxy. */
   work: object | null;
 }
 
-interface CrewWorker {
+interface RegisteredWorker {
   name: string;
   slots: number | null;
   running: number | null;

@@ -95,7 +95,7 @@ def rehearsal(scenario: Scenario) -> Plan:
 
 def plan(scenario: Scenario) -> Plan:
     """It is the same for both runs."""
-    rng, queues, load_at = random.Random(str(scenario)), scenario.crew.intakes, warm_up_s(scenario)
+    rng, queues, load_at = random.Random(str(scenario)), scenario.worker.intakes, warm_up_s(scenario)
     lessons = _dealt(_stream(_WARM_UP_MIXES[scenario.kinds], queues, "w", rng), queues)
     timed = _spread(lessons, WARM_UP_LOAD * load_at, 0, load_at)
     load = _stream(_MIXES[scenario.kinds], queues[:1] + queues, "j", rng)  # the first queue is the busiest

@@ -58,7 +58,7 @@ def _of_backlog(record: Record, answer: Answer) -> typing.Iterator[Grade]:
     """Left out are a forecast whose truth is unknown, and the many zeros that are right because there are no such jobs."""
     truths, is_steady = Truths(record, answer), not record.events_before(answer.answered_at)
     figures = (said.of_jobs(answer.text, sorted({entry.job.kind for entry in record.own})) if answer.source == "jobs"
-               else said.of_metrics(answer.text, record.scenario.crew.intakes))
+               else said.of_metrics(answer.text, record.scenario.worker.intakes))
     for figure in figures:
         truth = truths.of(figure.what, figure.queue, figure.kind)
         is_trivial = (figure.kind or figure.what == "expired") and not figure.value and not figure.mark and truth.low == 0

@@ -12,7 +12,7 @@ import typing
 
 from rig import Proxy, drivers, harness, wait_until
 
-from ..workers import crew
+from ..workers import launch
 from ..workers.site import Site
 from . import jobs
 from .ledger import Entry, Ledger
@@ -30,10 +30,10 @@ class Run(Site):
     """`mode` is the daemon's first, or None for plain RabbitMQ. `driver` is as in tests/workers/contract/drivers.py."""
 
     def __init__(self, scenario: Scenario, driver: drivers.Driver, mode: str | None) -> None:
-        super().__init__(scenario.crew, is_plain=mode is None)
+        super().__init__(scenario.worker, is_plain=mode is None)
         self.driver, self.ledger = driver, Ledger()
         self.producer = Producer(jobs.plan(scenario), self._send)
-        self.workers: list[crew.Worker] = []
+        self.workers: list[launch.Worker] = []
         self._mode = mode
         self._links: list[Proxy] = []
 
@@ -61,7 +61,7 @@ class Run(Site):
 
     def add_worker(self) -> None:
         perform = functools.partial(self.ledger.perform, len(self.workers))
-        self.workers.append(self.enter_context(crew.start(self.scenario, self.driver, self.is_plain, self.v.uri(), perform)))
+        self.workers.append(self.enter_context(launch.start(self.scenario, self.driver, self.is_plain, self.v.uri(), perform)))
         self.await_workers(sum(worker.process.poll() is None for worker in self.workers), self.workers[-1])
 
     def lose_rabbitmq(self) -> None:

@@ -3,7 +3,7 @@ import random
 import typing
 
 from ..covering import Table
-from ..workers.scenarios import Scenario as Crew
+from ..workers.scenarios import Scenario as WorkerScenario
 
 PRODUCERS = ("steady", "bursty", "waiting")
 
@@ -34,12 +34,12 @@ class Scenario(typing.NamedTuple):
         return {"turned-on": ("shadow", "predictive"), "turned-off": ("predictive", "shadow")}.get(self.mode, (self.mode,) * 2)
 
     @property
-    def crew(self) -> Crew:
+    def worker(self) -> WorkerScenario:
         """The worker, which is set up as the manual says. With early acks, an outage would lose Celery's running tasks."""
         is_celery = self.library == "celery"
-        return Crew(self.library, pool="prefork" if is_celery else "pool",
-                    acks="early" if is_celery and self.rabbitmq == "up" else "late", prefetch="4" if is_celery else "1",
-                    queues=self.queues, queue="classic", tasks="failing", meanwhile="nothing", global_qos="permitted")
+        return WorkerScenario(self.library, pool="prefork" if is_celery else "pool",
+                              acks="early" if is_celery and self.rabbitmq == "up" else "late", prefetch="4" if is_celery else "1",
+                              queues=self.queues, queue="classic", tasks="failing", meanwhile="nothing", global_qos="permitted")
 
 
 class Length(typing.NamedTuple):

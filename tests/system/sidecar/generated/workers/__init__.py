@@ -4,7 +4,7 @@
     jobs.py         the kinds of jobs, and the backlogs of a scenario
     floor.py        decides when each job ends, and keeps the record of a run
     tap.py          a relay that records what a worker takes from RabbitMQ, and can slow it down or deny a global prefetch
-    crew.py         starts the workers of each library
+    launch.py       starts the workers of each library
     celery_app.py   the Celery worker
     remote.py       Celery's remote control
     site.py         a run's queues, producer and daemon

@@ -1,4 +1,4 @@
-"""An ordinary Celery worker, whose tasks ask the floor through a Unix socket. crew.py starts it.
+"""An ordinary Celery worker, whose tasks ask the floor through a Unix socket. launch.py starts it.
 
 The first argument is a JSON object with the members that are read below. The others are those of the command `celery worker`.
 """

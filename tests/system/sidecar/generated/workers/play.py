@@ -18,7 +18,7 @@ import time
 
 from rig import harness, wait_until
 
-from . import crew, jobs, promises
+from . import jobs, launch, promises
 from .floor import Floor
 from .remote import QUESTIONS, Remote
 from .site import Site
@@ -97,8 +97,8 @@ class Run(Site):
         tap = self.enter_context(Tap(harness.amqp_port(), lambda what, *job: self.floor.note(what, number, *job),
                                      denies_global_qos=self.scenario.global_qos == "denied"))
         self.taps.append(tap)
-        self.workers.append(self.enter_context(crew.start(self.scenario, self.driver, self.is_plain, self.v.uri(port=tap.port),
-                                                          functools.partial(self.floor.perform, number), only)))
+        self.workers.append(self.enter_context(launch.start(self.scenario, self.driver, self.is_plain, self.v.uri(port=tap.port),
+                                                            functools.partial(self.floor.perform, number), only)))
 
     def add_worker(self):
         """Returns when it consumes each queue, and the daemon forwards."""

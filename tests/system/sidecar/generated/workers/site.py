@@ -7,7 +7,7 @@ import tempfile
 import pika
 from rig import Application, equal, harness, wait_until
 
-from . import crew
+from . import launch
 from .scenarios import Scenario
 
 
@@ -23,7 +23,7 @@ class Site(Application):
 
     def declare_queues(self) -> None:
         for intake in self.scenario.intakes:
-            self.v.declare(intake, crew.queue_arguments(self.scenario))
+            self.v.declare(intake, launch.queue_arguments(self.scenario))
         if self.scenario.library == "celery":  # as earlier workers have left it
             self.v.channel.exchange_declare("celeryev", "topic", durable=True)
 
@@ -57,7 +57,7 @@ class Site(Application):
         for queue in self.queues:
             equal(queue.await_decision(), "", f"the obstacle of {queue.intake}")
 
-    def await_workers(self, count: int, newest: crew.Worker) -> None:
+    def await_workers(self, count: int, newest: launch.Worker) -> None:
         """Waits until so many workers consume each queue."""
         def have_subscribed() -> bool:
             consumers = queue.consumers()
