@@ -3,7 +3,7 @@ import re
 
 import pika
 
-from stock import JOBS, Group, counts, equal, harness, jobs, printed, teach, wait_counts, wait_for, wait_until
+from backlog_estimate import JOBS, Group, counts, equal, harness, jobs, printed, teach, wait_counts, wait_for, wait_until
 
 
 def _polling_channel(group, daemon, name):

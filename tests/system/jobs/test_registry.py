@@ -5,7 +5,7 @@ import subprocess
 import time
 
 import pika
-from stock import JOBS, Group, counts, equal, harness, jobs, meet, printed, teach, wait_for, wait_slots, wait_until
+from backlog_estimate import JOBS, Group, counts, equal, harness, jobs, meet, printed, teach, wait_for, wait_slots, wait_until
 
 from proxy import Proxy
 

@@ -3,7 +3,7 @@ import json
 
 import pika
 
-from stock import JOBS, Group, equal, harness, jobs, meet, teach, wait_counts, wait_for, wait_slots, wait_until
+from backlog_estimate import JOBS, Group, equal, harness, jobs, meet, teach, wait_counts, wait_for, wait_slots, wait_until
 
 from listed import Site, publish
 
