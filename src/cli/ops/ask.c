@@ -58,7 +58,7 @@ enum ask_end ask_check_facts(struct rabbit *r, struct check_run_job jobs[], size
                              mono_t limit_for)
 {
     struct outcome outcome = {.n_open = n};
-    struct check_run *inquiries[ASK_MOST_AT_ONCE] = {};
+    struct check_run *runs[ASK_MOST_AT_ONCE] = {};
     bool done = true;
     assert(n > 0 && n <= ASK_MOST_AT_ONCE);
     for (size_t i = 0; i < n && done; i++) {
@@ -66,11 +66,11 @@ enum ask_end ask_check_facts(struct rabbit *r, struct check_run_job jobs[], size
         jobs[i].done = on_checked;
         jobs[i].ctx = &outcome;
         done = management_new(r->base, jobs[i].check_facts->conf, &jobs[i].management) == 0 &&
-               check_run_start(&jobs[i], &inquiries[i]) == 0;
+               check_run_start(&jobs[i], &runs[i]) == 0;
     }
     done = done && rabbit_run(r, &outcome.done, limit_for);
     for (size_t i = 0; i < n; i++) {
-        check_run_free(inquiries[i]);
+        check_run_free(runs[i]);
         management_free(jobs[i].management);
     }
     return !done ? ASK_UNANSWERED : outcome.lost ? ASK_LOST : ASK_ANSWERED;
