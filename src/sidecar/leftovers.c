@@ -62,7 +62,7 @@ static const char *intake_name(const struct leftovers *l)
     return l->options.conf->intake.queue;
 }
 
-static void rest(struct leftovers *l)
+static void back_off(struct leftovers *l)
 {
     channel_free(l->channel);
     l->channel = NULL;
@@ -91,7 +91,7 @@ static void on_end(void *ctx)
     l->n_left = without(l->n_left, outcome.n_moved);
     l->failure = outcome.why;
     l->n_failures = outcome.why.code != 0 ? l->n_failures + 1 : 0;
-    rest(l);
+    back_off(l);
     if (outcome.n_moved > 0)
         log_event(l->options.log, LOG_INFO, "spill.restored", "queue=" LOG_Q " jobs=%" PRIu64,
                   intake_name(l), outcome.n_moved);
@@ -187,7 +187,7 @@ static void on_closed(void *ctx, const struct loss *why)
     struct leftovers *l = ctx;
     if (why->kind != LOSS_CHANNEL || evtimer_pending(l->next, NULL)) {
         evtimer_del(l->next);
-        rest(l);
+        back_off(l);
         return;
     }
     channel_free(l->channel);
@@ -213,10 +213,10 @@ static void on_next(evutil_socket_t fd, short what, void *ctx)
     for (; l->asking < SPILL_QUEUES && !may_exist(l, l->asking); l->asking++)
         l->lanes[l->asking].ready = 0;
     if (l->asking == SPILL_QUEUES) {
-        rest(l);
+        back_off(l);
         move_jobs(l);
     } else if (ask(l) < 0) {
-        rest(l);
+        back_off(l);
     }
 }
 
