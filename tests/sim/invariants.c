@@ -210,15 +210,15 @@ static double tolerance(struct world *w, mono_t job)
 
 void check_copy(struct world *w, struct task *t)
 {
-    bool is_at_limit = t->is_worn && t->most_returns == w->rabbit.delivery_limit;
+    bool is_at_limit = t->is_often_returned && t->most_returns == w->rabbit.delivery_limit;
     const struct rabbit *q = &w->rabbit;
     if (q->overflow == REJECT_PUBLISH_DLX && shows_limits(q) && q->n_ready >= q->max_length)
         world_fail(w, INVARIANT_ONCE, "a copy of job %d is dead-lettered at a visible limit",
                    NUMBER(w, tasks, t));
     t->was_copied = true;
-    t->n_worn_copies += t->is_worn;
-    t->n_forgotten += t->is_worn ? 1 + (is_at_limit ? t->most_returns : 3) : 0;
-    t->is_displaced = t->is_displaced || t->is_worn || w->is_symfony ||
+    t->n_late_copies += t->is_often_returned;
+    t->n_forgotten += t->is_often_returned ? 1 + (is_at_limit ? t->most_returns : 3) : 0;
+    t->is_displaced = t->is_displaced || t->is_often_returned || w->is_symfony ||
                       (w->rabbit.n_ready > 0 && is_recent(w, w->rabbit.empty_at, 2 * MONO_S));
 }
 
@@ -491,10 +491,11 @@ void check_pull(struct world *w, const struct replica *r, const struct task *t)
 void check_start(struct world *w, struct task *t, const struct content *seen, bool is_local)
 {
     if (!content_equals(seen, &t->content) &&
-        (is_local || !(w->is_symfony || t->n_worn_copies > 0)))
+        (is_local || !(w->is_symfony || t->n_late_copies > 0)))
         world_fail(w, INVARIANT_INTACT, "job %d has changed, and comes through the exchange '%.*s'",
                    NUMBER(w, tasks, t), (int)seen->exchange.n, seen->exchange.p);
-    if (t->n_starts == 0 && is_local && t->is_worn && t->most_returns == w->rabbit.delivery_limit)
+    if (t->n_starts == 0 && is_local && t->is_often_returned &&
+        t->most_returns == w->rabbit.delivery_limit)
         t->began_spent = true;
     if (t->n_starts == 0)
         t->n_returns_unseen = t->most_returns;
@@ -639,7 +640,7 @@ void check_overflow(struct world *w)
 {
     const struct rabbit *q = &w->rabbit;
     const struct entry *last = &q->ready[q->n_ready - 1];
-    if (shows_limits(q) && last->task < q->ready[0].task && last->task->n_worn_copies == 0 &&
+    if (shows_limits(q) && last->task < q->ready[0].task && last->task->n_late_copies == 0 &&
         last->content != &last->task->content)
         world_fail(w, INVARIANT_NEWEST, "job %d is dropped for job %d",
                    NUMBER(w, tasks, q->ready[0].task), NUMBER(w, tasks, last->task));

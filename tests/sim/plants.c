@@ -11,7 +11,7 @@ static void copy_all(struct intake_order *o)
     o->way_back = WAY_BACK_COPY;
 }
 
-static void take_all_for_worn(struct intake_queue *q)
+static void take_all_for_often_returned(struct intake_queue *q)
 {
     q->has_limit = true;
     q->limit = 1;
@@ -154,7 +154,7 @@ const struct plant plants[] = {
     {"copies-push-new-jobs-out", INVARIANT_NEWEST, 147, .in_order = copy_all},
     {"copies-are-dead-lettered", INVARIANT_ONCE, 1605, .in_order = copy_all},
     {"copies-join-the-tail", INVARIANT_PROMPT, 8, .in_order = copy_all},
-    {"worn-copies-join-the-tail", INVARIANT_PROMPT, 370, .in_queue = take_all_for_worn},
+    {"late-copies-join-the-tail", INVARIANT_PROMPT, 370, .in_queue = take_all_for_often_returned},
     {"ack-without-confirm", INVARIANT_KEPT, 89, .in_order = copy_all, .ignores_refusals = true},
     {"discard-waiting-jobs", INVARIANT_KEPT, 1000000000004, .in_ending = discard},
     {"ack-waiting-jobs", INVARIANT_KEPT, 1000000000004, .in_ending = ack_unfinished},

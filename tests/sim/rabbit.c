@@ -127,8 +127,9 @@ static void put_back(struct world *w, struct entry e)
     q->unwatched_until = 0;
     TRACE(w, "RabbitMQ: job %d has %u returns", NUMBER(w, tasks, e.task), (unsigned)e.n_returns);
     e.task->most_returns = (unsigned)maximum(e.task->most_returns, e.n_returns);
-    e.task->is_worn =
-        q->is_quorum && (e.n_returns >= 3 || (e.task->is_worn && e.task->n_published > 1));
+    e.task->is_often_returned =
+        q->is_quorum &&
+        (e.n_returns >= 3 || (e.task->is_often_returned && e.task->n_published > 1));
     if (q->delivery_limit > 0 && e.n_returns > q->delivery_limit) {
         dead_letter(w, e, CAUSE_DELIVERY_LIMIT);
         return;

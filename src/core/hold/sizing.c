@@ -212,7 +212,7 @@ uint32_t sizing_slots(const struct step *s)
 {
     const struct hold_intake *i = &s->f->intake;
     bool has_workers = has_passable_workers(s) || was_within(s, s->h->bound_at, PATIENCE);
-    bool may_crash_again = i->has_had_worn && was_within(s, s->h->started_at, PROBATION);
+    bool may_crash_again = i->has_had_often_returned && was_within(s, s->h->started_at, PROBATION);
     uint64_t blocked = without(i->blocked, may_crash_again ? i->limited : 0);
     return has_workers ? slots_with(s, i->stuck + 2 * blocked) : 0;
 }

@@ -755,7 +755,7 @@ START_TEST(paused_jobs_get_no_room_while_the_daemon_may_be_in_a_crash_loop)
 {
     begin();
     facts.intake.blocked = facts.intake.limited = 3;
-    facts.intake.has_had_worn = true;
+    facts.intake.has_had_often_returned = true;
     limit_for(3);
     ck_assert_uint_eq(after_ms(2900)->min_prefetch, 3);
     ck_assert_uint_eq(after_ms(100)->min_prefetch, 9);
