@@ -142,7 +142,7 @@ struct short_stats short_queue_stats(const struct sidecar *s)
                                            q->is_declared || q->n_moved > 0,
                                 .queue = q->names.queue,
                                 .is_open = q->marker.is_open,
-                                .hindrance = short_hindrance_words(q->decision.hindrance).name,
+                                .hindrance = short_blocker_words(q->decision.blocker).name,
                                 .workers = q->roles.only_short.workers,
                                 .depth = short_queue_depth(s),
                                 .confirmed = q->n_confirmed,
@@ -155,13 +155,13 @@ bool short_queue_problem(const struct sidecar *s, struct problem *out)
     const struct short_queue *q = s->short_queue;
     if (q == NULL || !q->decision.is_problem)
         return false;
-    struct short_words words = short_hindrance_words(q->decision.hindrance);
+    struct short_words words = short_blocker_words(q->decision.blocker);
     *out = problem_saying(PROBLEM_SHORT_WORKER, words.what);
     out->topic = "a short worker runs all jobs";
     out->fix = words.fix;
-    if (q->decision.hindrance == SHORT_REFUSED && q->refusal[0] != '\0')
+    if (q->decision.blocker == SHORT_REFUSED && q->refusal[0] != '\0')
         out->what = q->refusal;
-    if (q->decision.hindrance == SHORT_DIFFERS && q->difference.what != NULL) {
+    if (q->decision.blocker == SHORT_DIFFERS && q->difference.what != NULL) {
         out->what = q->difference.what;
         out->fix = q->difference.fix;
     }

@@ -158,7 +158,7 @@ static void measure_registry(const struct sidecar *s, const struct work_stats *w
                                         : s->queue.wait_recorder.hides_prefetch;
 }
 
-/* These are the hindrances of core/forward/short_marker.h that show before there is a short worker, apart from shadow mode. */
+/* These are the blockers of core/forward/short_marker.h that show before there is a short worker, apart from shadow mode. */
 static bool allows_short_workers(const struct sidecar *s)
 {
     const struct conf *conf = s->conf;
@@ -177,7 +177,7 @@ static uint32_t count_kept_slots(struct worker_registry_group listed, uint32_t c
                                 : consumers;
 }
 
-/* A short worker that runs all jobs outside shadow mode has some hindrance. */
+/* A short worker that runs all jobs outside shadow mode has some blocker. */
 static void measure_short_workers(const struct sidecar *s, const struct work_stats *work,
                                   struct wait_recorder_facts *out)
 {

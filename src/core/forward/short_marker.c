@@ -111,8 +111,8 @@ static bool seems_alone(const struct short_facts *f, const struct forward_work *
 
 /* ---- the marker ---- */
 
-static enum short_hindrance hindrance_of_setup(const struct short_marker *m,
-                                               const struct short_facts *f, mono_t now)
+static enum short_blocker blocker_of_setup(const struct short_marker *m,
+                                           const struct short_facts *f, mono_t now)
 {
     if (m->listed_at == 0 || now - m->listed_at >= WANTED_FOR)
         return SHORT_UNWANTED;
@@ -121,12 +121,12 @@ static enum short_hindrance hindrance_of_setup(const struct short_marker *m,
            : !f->may_declare ? SHORT_UNDECLARABLE
            : !f->names_fit   ? SHORT_LONG_NAME
            : f->is_limited   ? SHORT_LIMITED
-                             : SHORT_NO_HINDRANCE;
+                             : SHORT_NO_BLOCKER;
 }
 
-static enum short_hindrance hindrance_of_queues(const struct short_facts *f,
-                                                const struct forward_facts *forwarding,
-                                                const struct forward_decision *d)
+static enum short_blocker blocker_of_queues(const struct short_facts *f,
+                                            const struct forward_facts *forwarding,
+                                            const struct forward_decision *d)
 {
     if (d->obstacle != FORWARD_NO_OBSTACLE || !d->publishes)
         return SHORT_OBSTACLE;
@@ -136,12 +136,12 @@ static enum short_hindrance hindrance_of_queues(const struct short_facts *f,
         return SHORT_REFUSED;
     if (!f->is_declared || !f->is_counted || !f->knows_rules)
         return SHORT_UNSEEN;
-    return f->rules_differ ? SHORT_DIFFERS : SHORT_NO_HINDRANCE;
+    return f->rules_differ ? SHORT_DIFFERS : SHORT_NO_BLOCKER;
 }
 
 /* An open marker outlasts a moment without other workers, but a closed one does not open in it. */
-static enum short_hindrance hindrance_of_jobs(const struct short_marker *m,
-                                              const struct short_facts *f, mono_t now)
+static enum short_blocker blocker_of_jobs(const struct short_marker *m, const struct short_facts *f,
+                                          mono_t now)
 {
     if (m->alone_since != 0 && (!f->marker_is_open || now - m->alone_since >= ALONE_AFTER))
         return SHORT_ALONE;
@@ -149,7 +149,7 @@ static enum short_hindrance hindrance_of_jobs(const struct short_marker *m,
            : now < m->deadlines_until ? SHORT_DEADLINES
            : f->has_unknown_jobs      ? SHORT_UNKNOWN_JOBS
            : f->is_learning           ? SHORT_LEARNING
-                                      : SHORT_NO_HINDRANCE;
+                                      : SHORT_NO_BLOCKER;
 }
 
 static void follow_jobs(struct short_marker *m, const struct short_facts *f, bool stalls,
@@ -174,20 +174,20 @@ struct short_decision short_marker_step(struct short_marker *m, const struct sho
     follow_jobs(m, f, stalls, now);
     note_since(&m->alone_since, seems_alone(f, &forwarding->work), now);
 
-    enum short_hindrance h = hindrance_of_setup(m, f, now);
-    struct short_decision d = {.is_wanted = h == SHORT_NO_HINDRANCE};
-    if (h == SHORT_NO_HINDRANCE)
-        h = hindrance_of_queues(f, forwarding, decision);
-    if (h == SHORT_NO_HINDRANCE)
-        h = hindrance_of_jobs(m, f, now);
-    if (h != m->hindrance || m->hindrance_since == 0)
-        m->hindrance_since = now;
-    d.hindrance = m->hindrance = h;
+    enum short_blocker h = blocker_of_setup(m, f, now);
+    struct short_decision d = {.is_wanted = h == SHORT_NO_BLOCKER};
+    if (h == SHORT_NO_BLOCKER)
+        h = blocker_of_queues(f, forwarding, decision);
+    if (h == SHORT_NO_BLOCKER)
+        h = blocker_of_jobs(m, f, now);
+    if (h != m->blocker || m->blocker_since == 0)
+        m->blocker_since = now;
+    d.blocker = m->blocker = h;
 
-    mono_t lasts = now - m->hindrance_since;
+    mono_t lasts = now - m->blocker_since;
     d.is_problem = f->workers.consumers > 0 && (lasts >= PROBLEM_AFTER || h == SHORT_STALLED) &&
-                   short_hindrance_words(h).what[0] != '\0';
-    d.opens = h == SHORT_NO_HINDRANCE && lasts >= OPENS_AFTER;
+                   short_blocker_words(h).what[0] != '\0';
+    d.opens = h == SHORT_NO_BLOCKER && lasts >= OPENS_AFTER;
     d.moves =
         should_move(m, f, forwarding, stalls || is_left(m, f, forwarding, decision, now), now);
     d.sends = d.opens && f->marker_is_open && f->consumers > 0 && f->workers.consumers > 0 &&

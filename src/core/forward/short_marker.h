@@ -3,7 +3,7 @@
  *
  * A short worker cannot tell whether a daemon would send it jobs. So the daemon shows that by consuming the *marker*, a queue that never
  * has a message. While no daemon does, the marker is closed, and short workers empty the short queue and then work like the others. A
- * dead daemon thus closes it too. **When in doubt, the marker stays closed**, and the *hindrance* says why.
+ * dead daemon thus closes it too. **When in doubt, the marker stays closed**, and the *blocker* says why.
  *
  * The marker stays open for ten minutes after the last short worker has gone, so that its successor takes no long job as it starts.
  *
@@ -24,8 +24,8 @@
 #define SHORT_STALLED_AFTER (10 * MONO_S)
 
 /* A cause ranks before its effects. Up to SHORT_LIMITED, nothing is created. */
-enum short_hindrance {
-    SHORT_NO_HINDRANCE,
+enum short_blocker {
+    SHORT_NO_BLOCKER,
     SHORT_UNWANTED,     /* there is no short worker */
     SHORT_SHADOW,       /* the mode */
     SHORT_UNPREDICTED,  /* the mode is static, or the policy is the paper's */
@@ -44,7 +44,7 @@ enum short_hindrance {
     SHORT_LEARNING,
 };
 
-enum { SHORT_N_HINDRANCES = SHORT_LEARNING + 1 };
+enum { SHORT_N_BLOCKERS = SHORT_LEARNING + 1 };
 
 /* What the workers' statuses say. */
 struct short_workers {
@@ -73,7 +73,7 @@ struct short_facts {
 };
 
 struct short_decision {
-    enum short_hindrance hindrance;
+    enum short_blocker blocker;
     bool is_problem;      /* the operator should hear of it */
     bool is_wanted;       /* the queues are to be created and their rules watched */
     bool opens;           /* the marker */
@@ -85,8 +85,8 @@ struct short_decision {
 /* It starts zeroed, and a time of 0 means never. Only short_marker.c changes the fields. */
 struct short_marker {
     mono_t listed_at; /* a short worker */
-    enum short_hindrance hindrance;
-    mono_t hindrance_since;
+    enum short_blocker blocker;
+    mono_t blocker_since;
     mono_t alone_since, deadlines_until, stalled_until;
 
     uint32_t ready, consumers; /* at the previous count */
@@ -104,11 +104,11 @@ struct short_decision short_marker_step(struct short_marker *m, const struct sho
                                         const struct forward_facts *forwarding,
                                         const struct forward_decision *decision, mono_t now);
 
-/* The texts are static. `what` and `fix` are "" for a hindrance that is never a problem. */
+/* The texts are static. `what` and `fix` are "" for a blocker that is never a problem. */
 struct short_words {
     const char *name, *what, *fix;
 };
 
-struct short_words short_hindrance_words(enum short_hindrance hindrance);
+struct short_words short_blocker_words(enum short_blocker blocker);
 
 #endif

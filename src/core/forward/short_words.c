@@ -1,11 +1,11 @@
-/* Why a short worker runs all jobs. An obstacle has a problem of its own, and the other hindrances without words are healthy. */
+/* Why a short worker runs all jobs. An obstacle has a problem of its own, and the other blockers without words are healthy. */
 #include "core/forward/short_marker.h"
 
 #define UNSET "unset HARBINGER_WORKER_ONLY"
 
 /* clang-format off */
-static const struct short_words words[SHORT_N_HINDRANCES] = {
-    [SHORT_NO_HINDRANCE] = {"", "", ""},
+static const struct short_words words[SHORT_N_BLOCKERS] = {
+    [SHORT_NO_BLOCKER] = {"", "", ""},
     [SHORT_UNWANTED] = {"no_short_worker", "", ""},
     [SHORT_SHADOW] = {"shadow", "", ""},
     [SHORT_UNPREDICTED] = {"unpredicted", "only the policy sept in predictive mode tells which jobs are short",
@@ -35,7 +35,7 @@ static const struct short_words words[SHORT_N_HINDRANCES] = {
 };
 /* clang-format on */
 
-struct short_words short_hindrance_words(enum short_hindrance hindrance)
+struct short_words short_blocker_words(enum short_blocker blocker)
 {
-    return words[hindrance];
+    return words[blocker];
 }

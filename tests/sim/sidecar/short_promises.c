@@ -136,7 +136,7 @@ static double mean_wait_ms(const struct world *w)
 /*
  * faster: the short jobs' mean wait is at most the story's share of what it is with the sidecar and only ordinary workers.
  *
- * silent: a hindrance that lasts is reported.
+ * silent: a blocker that lasts is reported.
  */
 void check_short_end(struct world *w)
 {

@@ -46,14 +46,14 @@ static void begin(void)
     pass(1);
     ck_assert(!latest.opens);
     pass(3);
-    ck_assert(latest.opens && latest.sends && latest.hindrance == SHORT_NO_HINDRANCE);
+    ck_assert(latest.opens && latest.sends && latest.blocker == SHORT_NO_BLOCKER);
 }
 
 START_TEST(each_doubt_closes_the_marker_at_once)
 {
     const struct {
         bool *fact;
-        enum short_hindrance hindrance;
+        enum short_blocker blocker;
         bool is_problem, is_wanted;
     } rows[] = {
         {&facts.is_shadow, SHORT_SHADOW},
@@ -76,7 +76,7 @@ START_TEST(each_doubt_closes_the_marker_at_once)
         begin();
         *rows[i].fact = !*rows[i].fact;
         pass(1);
-        ck_assert_int_eq(latest.hindrance, rows[i].hindrance);
+        ck_assert_int_eq(latest.blocker, rows[i].blocker);
         ck_assert(!latest.opens && !latest.sends && !latest.is_problem);
         ck_assert_int_eq(latest.is_wanted, rows[i].is_wanted);
         pass(20);
@@ -93,7 +93,7 @@ START_TEST(a_job_with_a_short_life_closes_it_for_five_minutes)
     begin();
     facts.has_met_short_life = true;
     pass(300);
-    ck_assert_int_eq(latest.hindrance, SHORT_DEADLINES);
+    ck_assert_int_eq(latest.blocker, SHORT_DEADLINES);
     pass(2);
     ck_assert(latest.opens);
 }
@@ -118,11 +118,11 @@ START_TEST(short_workers_do_not_pass_for_others)
     pass(2);
     ck_assert(latest.opens); /* one of them may be changing its role */
     pass(1);
-    ck_assert_int_eq(latest.hindrance, SHORT_ALONE);
+    ck_assert_int_eq(latest.blocker, SHORT_ALONE);
     facts.consumers = 2;
     facts.workers.n_slow = 1; /* a quorum queue still counts its cancelled consumer */
     pass(5);
-    ck_assert_int_eq(latest.hindrance, SHORT_ALONE);
+    ck_assert_int_eq(latest.blocker, SHORT_ALONE);
     facts.workers.has_others = true;
     pass(2);
     ck_assert(latest.opens);
@@ -179,7 +179,7 @@ START_TEST(a_queue_that_stands_still_is_emptied_beside_its_consumer)
     facts.longest_short_ms = 5000;
     ck_assert_uint_eq(pass(20), 0);
     ck_assert_uint_eq(pass(1), 1);
-    ck_assert(latest.hindrance == SHORT_STALLED && latest.is_problem);
+    ck_assert(latest.blocker == SHORT_STALLED && latest.is_problem);
     facts.ready = 0;
     pass(31);
     ck_assert(latest.opens);
