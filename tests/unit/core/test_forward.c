@@ -445,7 +445,7 @@ START_TEST(a_work_queue_that_another_intake_feeds_is_not_restored)
 }
 END_TEST
 
-START_TEST(an_announced_restore_is_no_worker_and_postpones_the_next_rank)
+START_TEST(an_announced_restore_is_no_worker_and_postpones_the_next_replica)
 {
     struct replica r = rolled_back();
     r.facts.replicas.index = 1;
@@ -1082,7 +1082,7 @@ Suite *suite(void)
         jobs_are_restored_for_an_autoscaler_of_the_intake,
         jobs_that_have_just_reached_an_empty_work_queue_are_not_restored_at_once,
         a_work_queue_that_another_intake_feeds_is_not_restored,
-        an_announced_restore_is_no_worker_and_postpones_the_next_rank,
+        an_announced_restore_is_no_worker_and_postpones_the_next_replica,
         the_restore_of_an_unheard_replica_is_no_worker,
         an_unheard_restore_that_subscribes_to_the_emptied_queue_is_no_worker,
         two_restores_that_overlap_are_no_workers,
