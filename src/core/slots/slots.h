@@ -2,8 +2,8 @@
  * Counts one consumer's slots, for the reserve (core/policy/reserve.h) and for the slot history (core/waits/slot_history.h). The
  * module is pure and allocates nothing.
  *
- * The window's belief will not do for that. It can be too high, and it falls while the worker has little to do. The ranks of
- * the acks never overshoot (core/window/concurrency.h), so the *known* slots are the highest rank that the consumer has
+ * The window's belief will not do for that. It can be too high, and it falls while the worker has little to do. The positions of
+ * the acks never overshoot (core/window/concurrency.h), so the *known* slots are the highest position that the consumer has
  * shown. They fall only when a job has to wait for one of them.
  *
  * But a reserve that trusted this lower bound would never deliver enough jobs to raise it. So the consumer has one more,
@@ -28,7 +28,7 @@ struct slots {
 };
 
 struct slots_ack {
-    uint32_t proved; /* the highest rank lately, this ack's included */
+    uint32_t proved; /* the highest position lately, this ack's included */
     uint32_t ahead;  /* the unacked jobs at the job's delivery */
     uint64_t kind;   /* a hash of its key */
     mono_t estimate; /* of its duration; 0 or less if there is none */

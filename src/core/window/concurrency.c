@@ -5,7 +5,8 @@
 
 #include <math.h>
 
-enum { HIDDEN_SLOTS = 4, MIN_EVIDENCE = 4, MIN_RANK_PERIOD = 32, LEAST_POOL = 3, PAUSE_RATIO = 8 };
+enum { HIDDEN_SLOTS = 4, MIN_EVIDENCE = 4, LEAST_POOL = 3, PAUSE_RATIO = 8 };
+enum { MIN_POSITION_PERIOD = 32 };
 
 /* Jobs in one read of an event loop: before a worker's acks have come apart for a while, and after that. */
 enum { LONG_READ = 8, SHORT_READ = 2 };
@@ -35,15 +36,15 @@ enum { RECORD_MARGIN = 8 };
 /* An idle process on a busy machine can take this long to start a job. */
 #define WAKE_UP (25 * MONO_MS)
 
-/* With more noise than this, ranks show the concurrency. */
-#define RANKS_SUFFICE 0.45
+/* With more noise than this, positions show the concurrency. */
+#define POSITIONS_SUFFICE 0.45
 
-/* The belief seems too high if both ranks and times say that it is off by this factor. */
+/* The belief seems too high if both positions and times say that it is off by this factor. */
 #define TOO_HIGH 1.5
 /* The logarithm of a single duration can be this much too low by chance. */
 #define LUCK 0.7
 
-#define RANK_PERIOD (5 * MONO_S)
+#define POSITION_PERIOD (5 * MONO_S)
 
 #define CLUMP_GAP     (200 * MONO_US)
 #define CLUMP_LATENCY (3 * MONO_MS)
@@ -106,8 +107,8 @@ void concurrency_set_slots(struct concurrency *c, uint32_t slots)
 void concurrency_take_back(struct concurrency *c, uint32_t slots)
 {
     concurrency_set_slots(c, minimum(c->slots, slots));
-    c->top_rank[0] = minimum(c->top_rank[0], slots);
-    c->top_rank[1] = minimum(c->top_rank[1], slots);
+    c->top_position[0] = minimum(c->top_position[0], slots);
+    c->top_position[1] = minimum(c->top_position[1], slots);
 }
 
 void concurrency_start_over(struct concurrency *c, uint32_t slots)
@@ -270,7 +271,7 @@ mono_t concurrency_fastest(const struct concurrency *c, const struct flight *job
     return k != NULL ? k->fastest : MONO_NEVER;
 }
 
-/* ---- rank ---- */
+/* ---- position ---- */
 
 static bool many_clumped(const struct concurrency *c)
 {
@@ -314,41 +315,42 @@ static bool note_gap(struct concurrency *c, const struct flight *job, mono_t now
     return clumped;
 }
 
-uint32_t concurrency_rank(const struct concurrency *c, const struct flight *job)
+uint32_t concurrency_position(const struct concurrency *c, const struct flight *job)
 {
-    uint32_t rank = 1;
+    uint32_t position = 1;
     for (const struct list *node = c->jobs.next; node != &job->link; node = node->next)
-        if (++rank > CONCURRENCY_RANK_SCAN)
+        if (++position > CONCURRENCY_POSITION_SCAN)
             break;
-    return rank;
+    return position;
 }
 
 uint32_t concurrency_proved(const struct concurrency *c)
 {
-    return maximum(maximum(c->top_rank[0], c->top_rank[1]), 1);
+    return maximum(maximum(c->top_position[0], c->top_position[1]), 1);
 }
 
 bool concurrency_jobs_vary(const struct concurrency *c)
 {
-    return c->spread > RANKS_SUFFICE;
+    return c->spread > POSITIONS_SUFFICE;
 }
 
-bool concurrency_ranks_suffice(const struct concurrency *c)
+bool concurrency_positions_suffice(const struct concurrency *c)
 {
     return c->overtakes && concurrency_jobs_vary(c);
 }
 
-/* The proof is the highest rank of this period and the one before. So a pool that has shrunk is noticed within two
+/* The proof is the highest position of this period and the one before. So a pool that has shrunk is noticed within two
  * periods, and the proof never rests on a period that has only just begun. A scheduler hands out runs of equal jobs,
- * whose ranks are low, so a period also lasts some seconds. */
-static void note_rank(struct concurrency *c, uint32_t rank, mono_t now)
+ * whose positions are low, so a period also lasts some seconds. */
+static void note_position(struct concurrency *c, uint32_t position, mono_t now)
 {
-    if (++c->n_ranks > maximum(4 * (uint64_t)c->slots, MIN_RANK_PERIOD) && now >= c->ranks_until) {
-        c->ranks_until = now + RANK_PERIOD;
-        c->top_rank[1] = c->top_rank[0];
-        c->top_rank[0] = c->n_ranks = 0;
+    if (++c->n_positions > maximum(4 * (uint64_t)c->slots, MIN_POSITION_PERIOD) &&
+        now >= c->positions_until) {
+        c->positions_until = now + POSITION_PERIOD;
+        c->top_position[1] = c->top_position[0];
+        c->top_position[0] = c->n_positions = 0;
     }
-    c->top_rank[0] = maximum(c->top_rank[0], rank);
+    c->top_position[0] = maximum(c->top_position[0], position);
 }
 
 /* ---- timing ---- */
@@ -406,7 +408,7 @@ static void add_evidence(struct concurrency *c, const struct flight *job, uint32
         /* A floor keeps this worker from baselines, and a pool that acks in order would never get beyond that floor. */
         baseline.log_ns = log_of(job->estimate);
     } else if (c->n_kinds == CONCURRENCY_KINDS && c->any_kind.n >= min_samples &&
-               c->spread < RANKS_SUFFICE) {
+               c->spread < POSITIONS_SUFFICE) {
         baseline = c->any_kind;
         deviation = fmax(c->spread, LEAST_NOISE);
     } else {
@@ -469,7 +471,7 @@ static double least_ratio(const struct concurrency *c)
  *
  * More handlers only make jobs appear faster, so the jobs that appear slower measure the noise as well. The evidence
  * is collected for up to four rounds while it is inconclusive. One verdict at most doubles or halves the belief, and
- * never lowers it below what the ranks have proved.
+ * never lowers it below what the positions have proved.
  */
 static enum concurrency_verdict judge(struct concurrency *c)
 {
@@ -483,9 +485,9 @@ static enum concurrency_verdict judge(struct concurrency *c)
     double error = noise * sqrt(share), ratio = e->expected / fmax(e->observed, 1);
     bool is_last = e->n >= 4 * round;
     bool is_significant = gain > LEAST_GAIN + 2 * error || (is_last && gain > HARMLESS_GAIN);
-    if (noise > RANKS_SUFFICE && !c->overtakes && !many_clumped(c))
+    if (noise > POSITIONS_SUFFICE && !c->overtakes && !many_clumped(c))
         return confirm(c); /* such jobs would overtake each other if they ran in parallel */
-    is_significant = is_significant && (noise < RANKS_SUFFICE || gain > 4 * error);
+    is_significant = is_significant && (noise < POSITIONS_SUFFICE || gain > 4 * error);
     if (concurrency_clumps(c) && e->unexplained >= e->observed / 8 &&
         c->n_kinds < CONCURRENCY_KINDS) {
         c->evidence = (struct concurrency_evidence){0};
@@ -517,7 +519,7 @@ static enum concurrency_verdict judge(struct concurrency *c)
         return VERDICT_NONE;
     }
     return is_last || (!concurrency_clumps(c) &&
-                       (gain + error < HARMLESS_GAIN || noise > RANKS_SUFFICE))
+                       (gain + error < HARMLESS_GAIN || noise > POSITIONS_SUFFICE))
                ? confirm(c)
                : VERDICT_NONE;
 }
@@ -542,12 +544,12 @@ static void note_cost(struct concurrency *c, const struct flight *job, mono_t no
 enum concurrency_verdict concurrency_acked(struct concurrency *c, const struct flight *job,
                                            uint32_t min_samples, mono_t now)
 {
-    uint32_t rank = concurrency_rank(c, job);
-    bool more = rank > c->slots;
-    note_rank(c, rank, now);
-    c->overtakes = c->overtakes || rank > 1;
+    uint32_t position = concurrency_position(c, job);
+    bool more = position > c->slots;
+    note_position(c, position, now);
+    c->overtakes = c->overtakes || position > 1;
     if (more)
-        concurrency_set_slots(c, rank);
+        concurrency_set_slots(c, position);
     bool clumped = note_gap(c, job, now);
     note_cost(c, job, now);
     if (job->ahead < c->slots && !may_be_in_one_read(c, job)) {

@@ -6,14 +6,14 @@
  * after the work. A job then starts when it becomes one of the `slots` oldest unacked jobs, and its duration
  * is the time from then until its ack. There are two kinds of evidence for `slots`:
  *
- *   Rank.    The rank of an ack is the position of its job among the unacked ones. A worker with c handlers
- *            never acks a rank above c, so each rank is a lower bound. This works when durations vary.
+ *   Position.  The position of an ack is that of its job among the unacked ones. A worker with c handlers
+ *              never acks a position above c, so each position is a lower bound. This works when durations vary.
  *
- *   Timing.  Jobs of equal length finish in order, whatever the concurrency. But a job that was delivered
- *            to a free slot has not waited, so its time is a baseline for its kind. If the worker has more
- *            handlers than `slots`, jobs delivered beyond the slots start earlier than the model says, and
- *            appear shorter than their baseline by the ratio of the two numbers (Little's law). A verdict
- *            compares the two after about `slots` such jobs.
+ *   Timing.    Jobs of equal length finish in order, whatever the concurrency. But a job that was delivered
+ *              to a free slot has not waited, so its time is a baseline for its kind. If the worker has more
+ *              handlers than `slots`, jobs delivered beyond the slots start earlier than the model says, and
+ *              appear shorter than their baseline by the ratio of the two numbers (Little's law). A verdict
+ *              compares the two after about `slots` such jobs.
  *
  * The duration of a job that was delivered beyond the slots is reported only after a verdict has confirmed
  * the slots.
@@ -26,7 +26,7 @@
 
 #include <stdint.h>
 
-enum { CONCURRENCY_KINDS = 16, CONCURRENCY_RANK_SCAN = 1024 };
+enum { CONCURRENCY_KINDS = 16, CONCURRENCY_POSITION_SCAN = 1024 };
 
 #define DURATION_UNKNOWN ((mono_t)-1)
 
@@ -95,8 +95,9 @@ struct concurrency {
     uint64_t n_settled; /* the jobs that were acked or otherwise removed */
     mono_t queued_cost; /* the sum over the jobs that are not running */
 
-    uint32_t top_rank[2], n_ranks; /* the highest rank of this period and of the previous one */
-    mono_t ranks_until;            /* the period does not end before this */
+    uint32_t top_position[2]; /* the highest of this period and of the previous one */
+    uint32_t n_positions;
+    mono_t positions_until; /* the period does not end before this */
 
     struct kind_times kinds[CONCURRENCY_KINDS];
     unsigned n_kinds, next_kind;
@@ -104,7 +105,7 @@ struct concurrency {
     double noise, spread; /* the deviation of log durations within a kind, and over all kinds */
     mono_t mean_cost, longest; /* as in struct kind_times, over all kinds */
 
-    bool overtakes; /* an ack has had a rank above 1 */
+    bool overtakes; /* an ack has had a position above 1 */
     /* A job has been acked in no time after another. A kind without a baseline does not count, because it may be that short. */
     bool ends_together;
     enum ack_spacing spacing;
@@ -136,7 +137,7 @@ void concurrency_take_back(struct concurrency *c, uint32_t slots);
 void concurrency_delivered(struct concurrency *c, struct flight *job, bool acks_early, mono_t now);
 
 /* The job's position among the unacked ones, from 1. It counts no further than 1,025. */
-uint32_t concurrency_rank(const struct concurrency *c, const struct flight *job);
+uint32_t concurrency_position(const struct concurrency *c, const struct flight *job);
 
 /* Learns from the ack of a job, before concurrency_removed. A baseline counts as evidence only if it has
  * `min_samples`; 0 collects no evidence. */
@@ -173,16 +174,16 @@ bool concurrency_is_hidden(const struct concurrency *c);
 /* Whether its jobs differ so much in length that parallel ones would overtake each other. */
 bool concurrency_jobs_vary(const struct concurrency *c);
 
-/* Whether its jobs differ so much in length that ranks alone show the concurrency. */
-bool concurrency_ranks_suffice(const struct concurrency *c);
+/* Whether its jobs differ so much in length that positions alone show the concurrency. */
+bool concurrency_positions_suffice(const struct concurrency *c);
 
-/* Whether jobs seem to wait for slots that the worker does not have: the ranks are far below the slots, and jobs take far
+/* Whether jobs seem to wait for slots that the worker does not have: the positions are far below the slots, and jobs take far
  * longer than they once did. */
 bool concurrency_seems_too_high(const struct concurrency *c);
 /* The jobs have really become slower, so their earlier times no longer count. */
 void concurrency_accept_times(struct concurrency *c);
 
-/* The highest rank among the recent acks. */
+/* The highest position among the recent acks. */
 uint32_t concurrency_proved(const struct concurrency *c);
 
 #endif

@@ -9,7 +9,7 @@
 /* A round has this many acks for each running job, and at least LEAST_ROUND. */
 enum { ROUND_FACTOR = 4, LEAST_ROUND = 12 };
 
-/* A backlog inside the worker is deep at this multiple of the highest rank. */
+/* A backlog inside the worker is deep at this multiple of the highest position. */
 enum { DEEP_BACKLOG = 3 };
 
 /* Each wrong verdict of shared handlers multiplies the rounds that the next one needs. */
@@ -18,7 +18,7 @@ enum { ROUNDS_GROWTH = 4, MOST_ROUNDS = 256 };
 /* A common window limits a member only after this many of its acks have been compared with the others'. */
 enum { COMPARED_ACKS = 4 };
 
-/* A common window begins at what the ranks prove. If the jobs are of equal length, that may idle most handlers for the
+/* A common window begins at what the positions prove. If the jobs are of equal length, that may idle most handlers for the
  * time of TEST_JOBS jobs. So it waits until this time is short, or one part in TEST_SHARE of the worker's time, unless
  * the worker cannot have more than FEW_HANDLERS times the proved handlers. */
 enum { TEST_JOBS = 6, TEST_SHARE = 30, FEW_HANDLERS = 4 };
@@ -384,9 +384,9 @@ static void judge_shared(struct sharing *group, mono_t now)
     }
 }
 
-/* Under a common window, its belief counts, because that rests on timing as well as on ranks. The members then see
+/* Under a common window, its belief counts, because that rests on timing as well as on positions. The members then see
  * too few of their own jobs to find all handlers, so a pass counts only if no job seems to wait in the group, or if the
- * ranks are far above their beliefs. */
+ * positions are far above their beliefs. */
 static void judge(struct sharing *group, mono_t now)
 {
     const struct sharing_round *r = &group->round;
@@ -415,14 +415,14 @@ static void compare(struct sharing *member, const struct sharing_job *job, unsig
     uint32_t running = ask_members(group);
     if (n_unacked(group) == n_unacked(member))
         return;
-    uint32_t rank = concurrency_rank(&group->window.worker, &job->flights[level]);
-    bool passes = rank > concurrency_rank(&member->window.worker, &job->flights[level - 1]);
+    uint32_t position = concurrency_position(&group->window.worker, &job->flights[level]);
+    bool passes = position > concurrency_position(&member->window.worker, &job->flights[level - 1]);
     member->n_passes = passes ? member->n_passes + 1 : 0;
     if (r->n++ == 0)
         r->length = maximum(times(running, ROUND_FACTOR), LEAST_ROUND);
     r->running += running;
     r->unacked += n_unacked(group);
-    r->passed = r->passed || (rank > running && job->flights[0].running);
+    r->passed = r->passed || (position > running && job->flights[0].running);
     member->n_compared += member->n_compared < COMPARED_ACKS;
 }
 
@@ -453,8 +453,8 @@ static mono_t choose(const struct sharing *group, const struct sharing_job *job,
                                                                                : DURATION_UNKNOWN;
     if (!job->is_behind[level])
         return by_member;
-    uint32_t ahead = minimum(job->flights[level].ahead, CONCURRENCY_RANK_SCAN);
-    /* On separate handlers, the ranks come close to the number of unacked jobs. */
+    uint32_t ahead = minimum(job->flights[level].ahead, CONCURRENCY_POSITION_SCAN);
+    /* On separate handlers, the positions come close to the number of unacked jobs. */
     if (group->verdict == SHARING_SEPARATE)
         return ahead < c->slots + c->slots / 4 ? by_member : DURATION_UNKNOWN;
     return ahead < c->slots && by_group == by_member ? by_member : DURATION_UNKNOWN;

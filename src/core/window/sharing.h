@@ -6,13 +6,13 @@
  * (window.h) that sees all jobs below it, as if they went to one consumer. A consumer without a parent is just its
  * window.
  *
- * Each member of a *group*, which is a node with children, believes that some of its jobs are running. The ranks of the
+ * Each member of a *group*, which is a node with children, believes that some of its jobs are running. The positions of the
  * acks among all jobs of the group test the sum of these beliefs:
  *
  *   Separate.  An ack passes more jobs than the members believe to be running. Its job has overtaken one that waits,
  *              which shared handlers do not allow. Each member's window and durations are right by themselves.
  *
- *   Shared.    The ranks stay below the sum, so the members count the same handlers twice. They take waiting for
+ *   Shared.    The positions stay below the sum, so the members count the same handlers twice. They take waiting for
  *              running, and their windows would outbid each other. The group's window then limits them all, and gives
  *              the durations.
  *
@@ -73,7 +73,7 @@ struct sharing_round {
     uint64_t
         running; /* the sum, over the acks, of the jobs that the members believed to be running */
     uint64_t unacked; /* the same sum of the unacked jobs */
-    bool passed;      /* a rank was above that number */
+    bool passed;      /* a position was above that number */
 };
 
 struct sharing {

@@ -1,7 +1,7 @@
 /*
  * Recognises the acks of long jobs that a worker has not run, such as revoked or expired Celery tasks. Pure.
  *
- * Such a job needs no handler. Its rank would pass for a larger pool, and its time would make the kind's next jobs look short,
+ * Such a job needs no handler. Its position would pass for a larger pool, and its time would make the kind's next jobs look short,
  * so they would fill the prefetch. Most skipped jobs are acked on arrival. Those that were already waiting inside the worker are
  * acked when a handler gets free, and only the series of instant acks around them tells them from jobs that have run.
  *

@@ -105,7 +105,7 @@ void stall_widen(struct stall *s, const struct concurrency *c, uint32_t most_han
  * wait for a batch. */
 static void raise_floor(struct stall *s, const struct concurrency *c, uint32_t narrow, mono_t now)
 {
-    bool is_doubtful = s->size > 0 && narrow > s->began_with && s->rank_needed == 0;
+    bool is_doubtful = s->size > 0 && narrow > s->began_with && s->position_needed == 0;
     mono_t silence = mono_min(now - s->progress_at, MOST_PATIENCE);
     mono_t lost = s->floor > 0 ? silence : silence / (is_doubtful ? DOUBT : 2);
     s->floor = maximum(s->floor, times(narrow, 2));
@@ -119,8 +119,8 @@ static void keep_floor(struct stall *s, mono_t now)
 {
     s->floor_until = mono_min(s->floor_until + FLOOR_LOSSES * s->lost, now + MOST_FLOOR_TIME);
     s->lost = 0;
-    if (s->rank_needed > 0)
-        s->n_failed = s->rank_needed = 0;
+    if (s->position_needed > 0)
+        s->n_failed = s->position_needed = 0;
 }
 
 uint32_t stall_floor(const struct stall *s)
@@ -179,7 +179,7 @@ static uint32_t too_few(const struct stall *s, const struct concurrency *c,
 {
     uint32_t enough = s->enough > 0 ? s->enough : MOST_WINDOW, had = job->ahead + 1;
     bool has_grown = s->size > 0 && c->n_unacked > s->began_with;
-    bool needed_floor = s->floor > 0 && s->rank_needed == 0;
+    bool needed_floor = s->floor > 0 && s->position_needed == 0;
     if (found_it_idle(s, c, job) && (!has_grown || s->began_with <= had) &&
         (had < enough || needed_floor || s->n_late > 1 ||
          delay_of(s, c, job, now) / 2 > s->own_delay))
@@ -196,11 +196,11 @@ static bool blame(struct stall *s, const struct concurrency *c, const struct fli
 {
     uint32_t narrow = too_few(s, c, job, now), run = LATE_RUN + s->n_failed;
     if (narrow > 0)
-        s->rank_needed = 0;
+        s->position_needed = 0;
     else if (s->n_late < run)
         return false;
     else if (s->n_late == run)
-        s->rank_needed = c->n_unacked + 1;
+        s->position_needed = c->n_unacked + 1;
     raise_floor(s, c, narrow > 0 ? narrow : minimum(c->n_unacked, MOST_BLAMED), now);
     return true;
 }
@@ -216,7 +216,7 @@ static void note_on_time(struct stall *s, const struct concurrency *c, const str
                          mono_t now)
 {
     if (s->has_floor && s->lost > 0 && now - s->progress_at < s->silence / 2 &&
-        concurrency_rank(c, job) >= s->rank_needed)
+        concurrency_position(c, job) >= s->position_needed)
         keep_floor(s, now);
     s->peak = maximum(s->peak, c->n_unacked);
     if (job->sent_at < s->peak_since)
@@ -250,9 +250,9 @@ uint32_t stall_end(struct stall *s, const struct concurrency *c, mono_t now)
     s->widen_at = s->patient_until = 0;
     s->size = 0;
     s->has_floor = now < s->floor_until;
-    if (!s->has_floor && s->rank_needed > 0) {
+    if (!s->has_floor && s->position_needed > 0) {
         s->n_failed += s->n_failed < MOST_FAILED;
-        s->floor = s->rank_needed = 0;
+        s->floor = s->position_needed = 0;
         s->silence = 0;
     }
     return n;

@@ -41,9 +41,9 @@ struct stall {
     uint32_t floor; /* it is remembered after its end, unless it has failed its probation */
     bool has_floor; /* it applies */
     mono_t floor_until;
-    mono_t silence;       /* the longest one that was blamed on the window */
-    mono_t lost;          /* the sum of such silences, until the floor has helped */
-    uint32_t rank_needed; /* only an ack of this rank shows that the floor helps; 0 for any */
+    mono_t silence;           /* the longest one that was blamed on the window */
+    mono_t lost;              /* the sum of such silences, until the floor has helped */
+    uint32_t position_needed; /* only an ack at it shows that the floor helps; 0 for any */
 };
 
 /* Whether the worker has been silent for longer than its jobs explain. Ask only while the window is full. With fewer

@@ -196,7 +196,7 @@ static void probe_failed(struct window *w, mono_t now)
     else if (w->retest_slots > 0)
         concurrency_accept_times(&w->worker);
     /* A retest that has at least halved the belief has idled no handler, and the next one may lower it further. */
-    if (w->worker.slots <= w->retest_slots / 2 && concurrency_ranks_suffice(&w->worker))
+    if (w->worker.slots <= w->retest_slots / 2 && concurrency_positions_suffice(&w->worker))
         w->retest_at = now;
     w->retest_slots = 0;
     uint32_t size = minimum(w->probe, w->worker.n_unacked);

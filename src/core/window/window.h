@@ -15,7 +15,7 @@
  *   Skips.        A series of jobs that the worker acks without running them is sent ahead too (skips.h).
  *   Batch acks.   A consumer that acks several jobs at once, or holds acks back, gets its whole prefetch.
  *
- * A belief that ranks do not support is tested again from time to time. The belief is lowered, and the window
+ * A belief that positions do not support is tested again from time to time. The belief is lowered, and the window
  * narrows to it until a few jobs have given fresh baselines. A probe at least as wide as the old window follows, or a
  * small one if the worker holds its acks back. These pauses take about 2 % of the time at most. If the belief was right, they idle
  * handlers. So unless jobs seem to wait inside the worker, only short jobs are used for this, and for two seconds at most.

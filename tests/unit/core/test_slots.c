@@ -22,9 +22,9 @@ static uint32_t count(const struct slots *s, uint32_t window)
 START_TEST(a_pool_is_tried_until_a_job_waits)
 {
     struct slots s = {0};
-    for (uint32_t rank = 1; rank <= 4; rank++) {
-        ack(&s, MAIL, rank - 1, rank, 10);
-        ck_assert_uint_eq(count(&s, UINT32_MAX), rank + 1);
+    for (uint32_t position = 1; position <= 4; position++) {
+        ack(&s, MAIL, position - 1, position, 10);
+        ck_assert_uint_eq(count(&s, UINT32_MAX), position + 1);
     }
     ack(&s, MAIL, 4, 4, 500);
     ck_assert_uint_eq(count(&s, UINT32_MAX), 4);

@@ -570,7 +570,7 @@ START_TEST(a_job_starts_when_it_comes_among_the_oldest)
     ck_assert_uint_eq(c.slots, 2);
     ck_assert_int_eq(concurrency_duration(&c, &jobs[1], 5 * MONO_MS), 5 * MONO_MS);
     concurrency_removed(&c, &jobs[1], 5 * MONO_MS);
-    ck_assert_uint_eq(concurrency_rank(&c, &jobs[2]), 2);
+    ck_assert_uint_eq(concurrency_position(&c, &jobs[2]), 2);
     ck_assert_int_eq(concurrency_duration(&c, &jobs[2], 11 * MONO_MS), DURATION_UNKNOWN);
     c.confirmed = true;
     ck_assert_int_eq(concurrency_duration(&c, &jobs[2], 11 * MONO_MS), 6 * MONO_MS);
