@@ -61,7 +61,7 @@ struct queue_sight proxy_sight(const struct queue *q)
     const struct proxy *p = proxy_of(q);
     const struct hold *h = &p->steering.hold;
     bool has_workers = h->worked_at == h->stepped_at;
-    bool follows_counts = h->decision.passes && h->count.foreign == 0 &&
+    bool follows_counts = h->decision.passes_through && h->count.foreign == 0 &&
                           clock_now() - h->count.as_of < WAITS_COUNTS_LAST_FOR;
     return (struct queue_sight){
         .is_counted = link_is_up(q->options.consume) && is_intake_counted(p),
@@ -76,7 +76,7 @@ void proxy_estimate_backlog(const struct queue *q, struct backlog_estimate *s)
     const struct proxy *p = proxy_of(q);
     const struct proxy_workers *workers = &p->steering.workers;
     inventory_add_pile(&s->inventory, INVENTORY_REPLICAS, backlog_estimate_add_daemons(s, q));
-    if (p->steering.hold.count.foreign == 0 || p->steering.hold.decision.passes)
+    if (p->steering.hold.count.foreign == 0 || p->steering.hold.decision.passes_through)
         s->inventory.piles[INVENTORY_INTAKE].oldest_at =
             waits_oldest_upstream(q->wait_recorder.waits);
     spill_estimate_backlog(p->spill, &s->inventory);

@@ -70,7 +70,7 @@ static void describe(void *ctx, struct proxy_intake *out)
     if (p->queue.intake != NULL)
         view = intake_view(p->queue.intake);
     *out = (struct proxy_intake){
-        .passes = p->steering.hold.decision.passes,
+        .passes = p->steering.hold.decision.passes_through,
         .leaves_next =
             view.leaves_returns && !scheduler_has_limits(p->scheduler) && !has_startable(p),
         .restricts = scheduler_has_limits(p->scheduler),

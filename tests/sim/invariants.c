@@ -121,7 +121,7 @@ static bool is_hindered(struct world *w, const struct replica *r)
 {
     bool cannot_serve = r->on[FAULT_STALL] || r->on[FAULT_WEDGE] || r->on[FAULT_PERMISSION] ||
                         w->now < r->retries_until || !r->consume.connection.is_open;
-    bool cannot_pass = has_worker(w, r, WORKER_BOUND) || r->on[FAULT_PIN];
+    bool cannot_pass_through = has_worker(w, r, WORKER_BOUND) || r->on[FAULT_PIN];
     bool drains = r->n_waiting > 0 &&
                   (r->is_drained || r->on[FAULT_RULE] || r->on[FAULT_SHADOW] || r->on[FAULT_PAUSE]);
     bool is_deserted = r->n_waiting > 0 && r->n_running == 0 && !has_any_worker(w, r) &&
@@ -130,9 +130,10 @@ static bool is_hindered(struct world *w, const struct replica *r)
     if (!r->is_running)
         return false;
     return r->frozen_until > w->now || is_unheard(w, r) || drains || is_deserted ||
-           (cannot_serve && (cannot_pass || is_recent(w, mono_max(w->disturbed_at, r->joined_at),
-                                                      noticed_after))) ||
-           (cannot_pass && (r->is_drained || r->is_leaving));
+           (cannot_serve &&
+            (cannot_pass_through ||
+             is_recent(w, mono_max(w->disturbed_at, r->joined_at), noticed_after))) ||
+           (cannot_pass_through && (r->is_drained || r->is_leaving));
 }
 
 static unsigned offered_slots(struct world *w)

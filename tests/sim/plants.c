@@ -124,7 +124,7 @@ static void overlook_exclusive_consumers(struct hold_facts *f)
 
 static void cancel_before_workers_subscribe(const struct hold_facts *f, struct hold_decision *d)
 {
-    d->limit = d->passes && d->state != HOLD_JOINING ? 0 : d->limit;
+    d->limit = d->passes_through && d->state != HOLD_JOINING ? 0 : d->limit;
 }
 
 static void always_insist(const struct hold_facts *f, struct hold_decision *d)

@@ -210,7 +210,7 @@ static void step(struct world *w, const struct action *e)
     steering_step(w, r);
     tell_soon(w, r);
     replica_step_at(w, r, w->n_replicas > 1 ? mono_min(d->next, w->now + TELLS_EVERY) : d->next);
-    if (!(r->is_stopping || (r->is_leaving && d->passes)) || !steering_is_done(r))
+    if (!(r->is_stopping || (r->is_leaving && d->passes_through)) || !steering_is_done(r))
         return;
     drop_queue(w, r);
     if (r->is_stopping)

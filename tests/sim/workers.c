@@ -26,7 +26,7 @@ static bool is_passed(const struct world *w, const struct worker *k)
     if (has_had_enough(k))
         return false;
     return r == NULL ? k->presence == WORKER_PRESENT
-                     : k->kind != WORKER_BOUND && r->decision.passes;
+                     : k->kind != WORKER_BOUND && r->decision.passes_through;
 }
 
 static bool has_local_room(const struct worker *k)

@@ -130,7 +130,7 @@ static void note_setback(const struct step *s, enum hold_obstacle setback)
     /* One answer can miss a foreign consumer while a worker at the proxy comes or goes, or the intake subscribes.
      * Workers that are passed, or served for a pinned job, lose nothing by waiting for more answers.
      * But a first worker that is passed takes its whole prefetch. */
-    bool can_wait = h->decision.passes || s->f->intake.has_pinned;
+    bool can_wait = h->decision.passes_through || s->f->intake.has_pinned;
     h->calm_at = s->now + mono_max(h->pause, can_wait ? HEADCOUNT_LASTS : 0);
 }
 
@@ -194,7 +194,7 @@ static bool is_unchecked(const struct step *s)
 {
     const struct hold_queue *q = &s->f->queue;
     return q->is_unchecked ||
-           (q->is_in_doubt && (s->h->decision.passes || s->f->workers.local == 0));
+           (q->is_in_doubt && (s->h->decision.passes_through || s->f->workers.local == 0));
 }
 
 /* When the replicas lose their connections one after another, each costs a waiting job a delivery. An earlier fault and sharing

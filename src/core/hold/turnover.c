@@ -22,7 +22,7 @@
 #include "core/hold/hold_internal.h"
 
 /* So many overtakings, beyond one for each worker that is still connected, widen the intake and end the holding. */
-enum { OVERTAKINGS_TO_WIDEN = 2, OVERTAKINGS_TO_PASS = 16 };
+enum { OVERTAKINGS_TO_WIDEN = 2, OVERTAKINGS_TO_PASS_THROUGH = 16 };
 
 /* A replica with more workers than this rarely loses all of them by chance. */
 enum { FEW_WORKERS = 4 };
@@ -55,7 +55,7 @@ static bool is_overtaken(const struct step *s)
     if (t->n_overtakings >= n_connected(s) + OVERTAKINGS_TO_WIDEN &&
         s->h->count.ready < s->o->window)
         t->widened_at = s->now;
-    if (n_new == 0 || t->n_overtakings < n_connected(s) + OVERTAKINGS_TO_PASS)
+    if (n_new == 0 || t->n_overtakings < n_connected(s) + OVERTAKINGS_TO_PASS_THROUGH)
         return false;
     t->n_overtakings =
         OVERTAKINGS_TO_WIDEN; /* the next time of holding needs evidence of its own */
@@ -106,7 +106,7 @@ static bool hands_on(const struct step *s)
 }
 
 /* Whether the other replicas would pass their workers too, and this one could do without a subscription. */
-static bool can_all_pass(const struct step *s)
+static bool can_all_pass_through(const struct step *s)
 {
     return obstacle_heeds_count(s) && s->o->idle_after > 0 && !s->f->queue.auto_delete &&
            !was_within(s, s->h->bound_at, PATIENCE);
@@ -118,7 +118,7 @@ static bool is_deserted(const struct step *s)
 {
     struct hold *h = s->h;
     struct turnover *t = &h->turnover;
-    if (!can_all_pass(s) || !holds_startable(s) || s->peers.slots == 0 ||
+    if (!can_all_pass_through(s) || !holds_startable(s) || s->peers.slots == 0 ||
         n_connected(s) > FEW_WORKERS || !has_lasted(s, t->left_at, ASK_OFTEN))
         return false;
     if (t->left_at > t->handed_over_at && (has_moved(s) || hands_over(s))) {

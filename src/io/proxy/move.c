@@ -113,7 +113,7 @@ static int make_real(struct proxy_consumer *c)
 }
 
 /* Returns when to try again, or MONO_NEVER. */
-static mono_t pass_consumers(struct chan *ch)
+static mono_t pass_consumers_through(struct chan *ch)
 {
     for (struct list *node = ch->consumers.next; node != &ch->consumers; node = node->next) {
         struct proxy_consumer *c = consumer_at(node);
@@ -239,7 +239,7 @@ static mono_t step(struct chan *ch)
         return MONO_NEVER; /* the last answer schedules it again */
     if (content_is_under_way(&ch->content[SIDE_CLIENT]))
         return w->now + RETRY_AFTER;
-    mono_t next = pass_consumers(ch);
+    mono_t next = pass_consumers_through(ch);
     next = mono_min(next, trial_step(ch));
     next = mono_min(next, arrival_step(ch));
     return mono_min(next, take_consumers(ch));

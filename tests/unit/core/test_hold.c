@@ -42,7 +42,7 @@ static const struct hold_decision *settle(void)
         uint32_t n_consumers = w->local + w->passed;
         in->least_subscribed = in->most_subscribed = in->counted =
             d->limit > 0 && in->link_is_up && !in->is_refused;
-        w->counted = w->passed = d->passes ? n_consumers : 0;
+        w->counted = w->passed = d->passes_through ? n_consumers : 0;
         w->counted += w->cancelled;
         w->local = n_consumers - w->passed;
         uint32_t others = n_foreign + (facts.replicas.n > 0 ? state_of_peer.consumers : 0);
@@ -261,13 +261,13 @@ static void expect_passing(enum hold_obstacle obstacle)
     const struct hold_decision *d = after_ms(100);
     ck_assert_str_eq(hold_obstacle_name(d->obstacle), hold_obstacle_name(obstacle));
     ck_assert_str_eq(hold_state_name(d->state), "passing");
-    ck_assert(d->passes);
+    ck_assert(d->passes_through);
 }
 
 static void expect_holding(void)
 {
     ck_assert_str_eq(hold_state_name(after_ms(100)->state), "holding");
-    ck_assert(!hold.decision.passes);
+    ck_assert(!hold.decision.passes_through);
 }
 
 START_TEST(workers_pass_while_a_rule_a_bypass_or_a_refusal_lasts)
@@ -284,7 +284,7 @@ START_TEST(workers_pass_while_a_rule_a_bypass_or_a_refusal_lasts)
         begin();
         limit_for(1);
         *cases[i].fact = true;
-        ck_assert(settle()->passes);
+        ck_assert(settle()->passes_through);
         after_ms(2000); /* an unchecked queue is not asked whether the workers have arrived */
         expect_passing(cases[i].obstacle);
         *cases[i].fact = false;
@@ -319,8 +319,8 @@ START_TEST(workers_pass_after_five_seconds_without_a_link_or_at_a_refused_login)
     limit_for(1);
     facts.intake.link_is_up = false;
     settle();
-    ck_assert(!after_ms(4999)->passes);
-    ck_assert(after_ms(1)->passes);
+    ck_assert(!after_ms(4999)->passes_through);
+    ck_assert(after_ms(1)->passes_through);
     facts.intake.link_is_up = true;
     expect_holding();
     facts.intake = (struct hold_intake){.login_is_refused = true};
@@ -409,7 +409,7 @@ START_TEST(a_drain_does_not_wait_for_jobs_that_may_be_with_another_consumer)
         facts.intake.unacked = facts.intake.waiting = 2;
         facts.intake.awaited = awaited;
         facts.queue.has_rule = true;
-        ck_assert_int_eq(hold_step(&hold, &options, &facts, now)->passes, awaited == 2);
+        ck_assert_int_eq(hold_step(&hold, &options, &facts, now)->passes_through, awaited == 2);
     }
 }
 END_TEST
@@ -488,8 +488,8 @@ START_TEST(a_pause_counts_towards_the_five_seconds_without_a_link)
     serve_a_backlog(true);
     ck_assert(step_after_ms(2000, due)->pauses);
     facts.intake.link_is_up = false;
-    ck_assert(!step_after_ms(2999, (struct hold_answer){0})->passes);
-    ck_assert(step_after_ms(1, (struct hold_answer){0})->passes);
+    ck_assert(!step_after_ms(2999, (struct hold_answer){0})->passes_through);
+    ck_assert(step_after_ms(1, (struct hold_answer){0})->passes_through);
 }
 END_TEST
 
@@ -715,7 +715,7 @@ START_TEST(lasting_zeros_pass_the_workers_but_cancel_no_subscription_until_a_sto
     facts.workers.has_room = true;
     for (int ms = 100; ms <= 8000; ms += 100)
         ck_assert_uint_eq(step_after_ms(100, zeros)->limit, limit);
-    ck_assert(hold.decision.obstacle == HOLD_STALL && hold.decision.passes);
+    ck_assert(hold.decision.obstacle == HOLD_STALL && hold.decision.passes_through);
     facts.is_stopping = true;
     ck_assert_uint_eq(step_after_ms(100, zeros)->limit, limit); /* it waits for its jobs anyway */
     facts.intake.waiting = facts.intake.startable = 0;
@@ -822,7 +822,7 @@ START_TEST(behind_a_deeper_backlog_they_are_passed_until_they_stay_or_it_fits)
         ck_assert_int_eq(after_visits(1)->obstacle, HOLD_TURNOVER);
         facts.intake = (struct hold_intake){.link_is_up = true};
         for (int i = 0; i < 200; i++) {
-            ck_assert(after_ms(4000)->passes);
+            ck_assert(after_ms(4000)->passes_through);
             after_visits(1);
         }
         n_ready -= (uint32_t)fits;
@@ -1104,7 +1104,7 @@ START_TEST(it_steps_aside_unless_the_delivery_limit_is_two_above_the_replicas)
     ck_assert_int_eq(after_ms(6000)->state, HOLD_HOLDING);
     ck_assert(hold.decision.stays_at_minimum);
     ck_assert_int_eq(after_ms(2000)->obstacle, HOLD_RULE);
-    ck_assert(hold.decision.passes && hold.decision.may_copy);
+    ck_assert(hold.decision.passes_through && hold.decision.may_copy);
     facts.queue.delivery_limit = 5;
     ck_assert_int_eq(after_ms(1000)->state, HOLD_HOLDING);
 }
@@ -1207,7 +1207,7 @@ START_TEST(a_foreign_consumer_cannot_take_the_place_of_a_dead_one)
         fail_over(1);
         after_ms(4000);
         n_foreign = between;
-        ck_assert_int_eq(after_ms(2200)->passes, between > 0);
+        ck_assert_int_eq(after_ms(2200)->passes_through, between > 0);
         n_foreign = 1;
         ck_assert_int_eq(after_ms(20000)->obstacle, HOLD_FOREIGN);
     }
