@@ -238,7 +238,7 @@ static void removal(struct world *w)
     }
 }
 
-/* One worker gets the line. Later it loses the line, or all workers get it. */
+/* One worker gets the package. Later it loses the package, or all workers get it. */
 static void canary(struct world *w)
 {
     struct deployment d = deploy(w, START, ROLE_INTAKE, 3);

@@ -72,7 +72,7 @@ def the_rules_of_an_intake_that_is_replaced_while_nobody_consumes_it_are_noticed
         daemon.wait_log("obstacle=single_active")
 
 
-def jobs_that_the_proxy_has_spilled_reach_workers_without_the_line():
+def jobs_that_the_proxy_has_spilled_reach_workers_without_the_package():
     with Application() as app:
         app.v.declare(INTAKE)
         bodies = _enqueue(app, 30, app.v.declare(f"harbinger.spill.{INTAKE}.8ms"))

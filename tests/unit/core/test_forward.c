@@ -166,14 +166,14 @@ START_TEST(slow_workers_of_the_intake_keep_its_jobs)
 }
 END_TEST
 
-START_TEST(nothing_is_forwarded_until_the_last_worker_has_the_line)
+START_TEST(nothing_is_forwarded_until_the_last_worker_has_the_package)
 {
     struct replica r = replica_with(6, 0);
-    for (uint32_t with_line = 1; with_line < 6; with_line++) {
-        set_consumers(&r, 6, with_line);
+    for (uint32_t with_package = 1; with_package < 6; with_package++) {
+        set_consumers(&r, 6, with_package);
         pass(&r, 10);
         ck_assert(is_stopped_by(&r, FORWARD_INTAKE_WORKERS));
-        set_consumers(&r, with_line, with_line); /* the others reconnect */
+        set_consumers(&r, with_package, with_package); /* the others reconnect */
         count(&r);
     }
     ck_assert_uint_eq(r.n_stops, 0);
@@ -1065,7 +1065,7 @@ Suite *suite(void)
         it_forwards_on_when_rabbitmq_forgets_a_cancelled_subscription,
         idle_workers_get_a_depth_limit_if_the_intakes_consumers_take_nothing,
         slow_workers_of_the_intake_keep_its_jobs,
-        nothing_is_forwarded_until_the_last_worker_has_the_line,
+        nothing_is_forwarded_until_the_last_worker_has_the_package,
         a_deploy_in_which_some_worker_is_always_subscribing_stops_nothing,
         a_single_active_consumer_allows_only_workers_of_the_work_queue,
         an_idle_subscription_does_not_hide_the_workers_behind_a_single_active_consumer,
