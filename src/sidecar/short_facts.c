@@ -137,12 +137,12 @@ struct short_stats short_queue_stats(const struct sidecar *s)
 {
     const struct short_queue *q = s->short_queue;
     if (q == NULL)
-        return (struct short_stats){.queue = "", .hindrance = ""};
+        return (struct short_stats){.queue = "", .blocker = ""};
     return (struct short_stats){.present = q->roles.only_short.workers > 0 || q->state.ready > 0 ||
                                            q->is_declared || q->n_moved > 0,
                                 .queue = q->names.queue,
                                 .is_open = q->marker.is_open,
-                                .hindrance = short_blocker_words(q->decision.blocker).name,
+                                .blocker = short_blocker_words(q->decision.blocker).name,
                                 .workers = q->roles.only_short.workers,
                                 .depth = short_queue_depth(s),
                                 .confirmed = q->n_confirmed,

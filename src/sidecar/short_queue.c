@@ -129,7 +129,7 @@ static void log_marker(const struct sidecar *s)
 {
     const struct short_queue *q = s->short_queue;
     log_event(s->log, LOG_INFO, q->marker.is_open ? "work.short_opened" : "work.short_closed",
-              "queue=" LOG_Q " hindrance=" LOG_Q, q->names.queue,
+              "queue=" LOG_Q " blocker=" LOG_Q, q->names.queue,
               short_blocker_words(q->decision.blocker).name);
 }
 

@@ -11,8 +11,8 @@
 struct short_stats {
     bool present; /* there is a short worker, or the queue has been in use */
     const char *queue;
-    bool is_open;          /* this daemon consumes the marker */
-    const char *hindrance; /* why it does not: the name of its short_blocker, or "" */
+    bool is_open;        /* this daemon consumes the marker */
+    const char *blocker; /* why it does not: the name of its short_blocker, or "" */
     uint32_t workers;
     struct queue_depth_value depth;
     uint64_t confirmed, moved; /* jobs that have entered it, and those that were moved on */

@@ -173,12 +173,12 @@ static void print_short_verdict(const json_t *o, const json_t *s)
 static void print_short_workers(const json_t *o)
 {
     const json_t *s = json_object_get(o, "short_workers");
-    const char *hindrance = answer_text(s, "hindrance");
+    const char *blocker = answer_text(s, "blocker");
     if (!json_is_object(s))
         return;
     fputs("short       ", stdout);
-    if (hindrance[0] != '\0' && strcmp(hindrance, "shadow") != 0) {
-        answer_print_text("not now: the short workers run all jobs (", s, "hindrance");
+    if (blocker[0] != '\0' && strcmp(blocker, "shadow") != 0) {
+        answer_print_text("not now: the short workers run all jobs (", s, "blocker");
         puts(")");
     } else if (answer_number(s, "below_ms") > 0) {
         print_short_verdict(o, s);

@@ -7,7 +7,7 @@
  * page and the commands show the bins' ends, `median_below_ms` and `tail_below_ms`.
  *
  * /why has `short_workers`, which is null without one. Its `is_short` says whether the key's estimate is its own and less than `below_ms`.
- * Its `hindrance` is empty, or names the reason why the short workers run all jobs now.
+ * Its `blocker` is empty, or names the reason why the short workers run all jobs now.
  *
  * The page and the commands show a kind without a producer as `export`, where JSON, the metrics and the log have `-/export`. So
  * /why reads `a/b` as a kind with a slash in it, unless it has seen the kind `b` of the producer `a`.

@@ -42,7 +42,7 @@ struct short_decision __wrap_short_marker_step(struct short_marker *m,
         the_world->plant->in_short_facts(&f);
     struct short_decision d = __real_short_marker_step(m, &f, forwarding, decision, now);
     if (f.has_new_count)
-        TRACE(the_world, "a count of the short queue: consumers=%u ready=%u sends=%d hindrance=%s",
+        TRACE(the_world, "a count of the short queue: consumers=%u ready=%u sends=%d blocker=%s",
               f.consumers, f.ready, d.sends, short_blocker_words(d.blocker).name);
     return d;
 }

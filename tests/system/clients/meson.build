@@ -20,7 +20,7 @@ test('clients-celery-page', with_rabbit, args: ['--needs', 'celery', python.full
   suite: ['clients', 'sidecar'], protocol: 'tap', env: live_env, timeout: 180, depends: harbingerd)
 test('clients-celery-events', with_rabbit, args: ['--needs', 'celery', python.full_path(), files('test_celery_events.py')],
   suite: ['clients', 'sidecar'], protocol: 'tap', env: live_env, timeout: 300, depends: harbingerd)
-test('clients-celery-crew', with_rabbit, args: ['--needs', 'celery', python.full_path(), files('test_celery_crew.py')],
+test('clients-celery-registry', with_rabbit, args: ['--needs', 'celery', python.full_path(), files('test_celery_registry.py')],
   suite: ['clients', 'sidecar'], protocol: 'tap', env: live_env, timeout: 180, depends: harbingerd)
 test('clients-celery-work-queue', with_rabbit, args: ['--needs', 'celery', python.full_path(), files('test_celery_work_queue.py')],
   suite: ['clients', 'sidecar'], protocol: 'tap', env: live_env, timeout: 300, depends: [harbingerd, harbinger_cli])

@@ -151,7 +151,7 @@ def _finds_left_jobs(kind, is_managed):
         app.start_daemon({"mode": "shadow"}, is_managed=is_managed)
         _await_short(app, moved=3, open=False)
         equal(sorted(ordinary.work(5)), [b"a", b"b", b"c", b"long 1", b"long 2"])
-        equal(_short(app)["hindrance"], "no_short_worker")
+        equal(_short(app)["blocker"], "no_short_worker")
 
 
 def _commands_cover(kind):
@@ -178,7 +178,7 @@ def _follows_rules(kind):
         _start(app, is_managed=True)
         _open(app, stack)
         app.v.policy(rf"(harbinger\.work\.)?{INTAKE}", DEAD_LETTERS)
-        _await_short(app, hindrance="rules")
+        _await_short(app, blocker="rules")
         _await_marker(app, 0)
         app.publish(["a"], type="mail")
         equal(_short(app)["confirmed"], 0)

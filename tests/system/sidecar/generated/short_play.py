@@ -40,7 +40,7 @@ class ShortRun(Run):
         def has_role():
             short, workers = self.short_status(), (*self.consumers()[2:], self.n_short_consumers())
             self.is_short = bool(short.get("open")) and short["consumers"] == 1 and workers == (1, 1, 1)
-            return self.is_short or (not must_be_short and short.get("hindrance") in LASTING_BLOCKERS and workers == (2, 2, 0))
+            return self.is_short or (not must_be_short and short.get("blocker") in LASTING_BLOCKERS and workers == (2, 2, 0))
         for _ in range(N_LESSONS):
             self.teach(DURATIONS)
         wait_until(has_role, STRANDED_AFTER, lambda: f"the short worker's role: {self.work_status()} {self.workers_say()}")
