@@ -89,11 +89,12 @@ def a_queue_of_short_jobs_gets_several_for_each_long_job_of_another():
             return sum(len(run) >= 4 for run in "".join(order).split("b")[2:-1]) >= 3
         wait_until(has_runs_of_short_jobs, 200, lambda: f"runs of short jobs, not {''.join(order)}")
 
-        def kinds_in_gain():
+        def gain_has_both_queues():
+            """It may withhold its table: the backlog is older than the daemon, and the long jobs may not have been timed yet."""
             gain = json.loads(site.daemon.http("/gain?queue=a&max_age_ms=0")[1])["queues"][0]
-            return gain["compared_queues"], sorted(kind["name"] for kind in gain["kinds"])
-        wait_until(lambda: has_runs_of_short_jobs() and kinds_in_gain() == (2, ["-/a", "-/b"]),
-                   what=lambda: f"both kinds in {site.daemon.http('/gain?queue=a')[1]}")
+            return gain["compared_queues"] == 2 and gain["jobs"] > 3000
+        wait_until(lambda: has_runs_of_short_jobs() and gain_has_both_queues(),
+                   what=lambda: f"both queues in {site.daemon.http('/gain?queue=a')[1]}")
 
 
 def a_queue_of_long_jobs_gets_its_turns_back_beside_a_flood():
