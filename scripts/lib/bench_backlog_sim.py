@@ -4,6 +4,16 @@ The first table is the synthetic serverless trace at a load of 0.8, whose backlo
 the logs of the Parallel Workloads Archive, at three loads and two numbers of workers. It also has cold bursts: consecutive jobs
 of a log that all arrive at once, with nothing learned before. The logs are read from HARBINGER_TRACES or ../shared/traces.
 """
+# The serverless trace is generated from the published statistics of Azure Functions 2021. Under FIFO, its backlog reaches
+# 615,000 jobs.
+#
+#   harbinger simulate --generate serverless --load 0.8 --workers 64 --arms fifo,ARM
+#
+#   ARM                                       what is ordered                                 mean latency
+#   daemon:backend=proxy:queue_type=quorum    4,000 jobs                                      -40.3 %
+#   daemon:backend=proxy                      32,000 jobs                                     -69.8 %
+#   daemon:backend=proxy:spill.enabled=true   4,000 jobs and the oldest of each spill queue   -92.1 %
+#   daemon:backend=sidecar                    all jobs, by three priorities                   -89.3 %
 import gzip
 import json
 import os

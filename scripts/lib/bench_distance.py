@@ -14,6 +14,18 @@ With the shortest jobs, the three arms publish 4,500 jobs a second, so that even
 time. The proxy's queue then falls silent for up to half a second. The proxy cannot tell that from a cut link, so it starts no
 held job until the queue answers. Arms that take turns do not share the machine's changes of speed, so their ratios vary.
 """
+# HARBINGER_RABBITMQ_ROOT=$(scripts/lib/rabbitmq4) scripts/bench distance gives these figures against the control, on RabbitMQ 4.2.
+# The sidecar's columns include the effect of its prefetch. The second row and the flow ran on two Intel Xeon cores, and the other
+# rows on two AMD EPYC cores.
+#
+#                                         sidecar                         proxy
+#   round trip                            1 ms            5 ms            1 ms            5 ms
+#   throughput, jobs of 2 ms on average   1.00x           0.97x           0.88x           0.92x
+#   the same with --in-turn               0.96x           1.12x           0.98x           1.13x
+#   throughput, jobs of 20 ms             1.00x           0.98x           1.00x           1.00x
+#   throughput, jobs of 120 ms            1.00x           1.00x           1.00x           1.00x
+#   mean latency on the production flow   -63 to -64 %    -56 to -58 %    -66 to -69 %    -66 to -69 %
+#   p99 latency on that flow              1.17 to 1.23x   1.32 to 1.34x   1.28 to 1.38x   1.28 to 1.40x
 import argparse
 import concurrent.futures
 import contextlib

@@ -1,9 +1,20 @@
 #!/usr/bin/python3
-"""field_logs.py HARBINGER: simulates key.fields on published job logs, and prints the figures of docs/results.md.
+"""field_logs.py HARBINGER: simulates key.fields on published job logs, and prints the figures below.
 
 The fields are the columns that were known when a job was submitted. HARBINGER_TRACES names the folder with the logs, by default
 ../shared/traces.
 """
+# Each figure is the change in mean latency against FIFO, averaged over 64 workers at a load of 0.8 and 16 workers at 0.95. The proxy
+# has a window of 4,000 jobs. With fields, the longest wait is at most 1.38 times FIFO's. docs/results.md credits the logs.
+#
+#                                    proxy                         sidecar
+#   log        kind                  without fields   with them    without fields   with them
+#   DAS2-fs1   one for all jobs        0 %            -53 %          0 %            -44 %
+#   KTH-SP2    one for all jobs        0 %            -43 %          0 %            -42 %
+#   LPC-EGEE   one for all jobs        0 %            -58 %         -1 %            -64 %
+#   DAS2-fs1   user and executable   -50 %            -49 %        -48 %            -42 %
+#   KTH-SP2    user                  -34 %            -35 %        -33 %            -34 %
+#   LPC-EGEE   user and queue        -64 %            -68 %        -69 %            -70 %
 import json
 import os
 import pathlib
