@@ -14,9 +14,9 @@ With the shortest jobs, the three arms publish 4,500 jobs a second, so that even
 time. The proxy's queue then falls silent for up to half a second. The proxy cannot tell that from a cut link, so it starts no
 held job until the queue answers. Arms that take turns do not share the machine's changes of speed, so their ratios vary.
 """
-# HARBINGER_RABBITMQ_ROOT=$(scripts/lib/rabbitmq4) scripts/bench distance gives these figures against the control, on RabbitMQ 4.2.
-# The sidecar's columns include the effect of its prefetch. The second row and the flow ran on two Intel Xeon cores, and the other
-# rows on two AMD EPYC cores.
+# HARBINGER_RABBITMQ_ROOT=$(scripts/lib/rabbitmq4) scripts/bench distance gives these figures against the control, on RabbitMQ
+# 4.2. The sidecar's columns include the effect of its prefetch. The second row and the flow ran on two Intel Xeon cores, and
+# the other rows on two AMD EPYC cores.
 #
 #                                         sidecar                         proxy
 #   round trip                            1 ms            5 ms            1 ms            5 ms

@@ -4,8 +4,9 @@
 The fields are the columns that were known when a job was submitted. HARBINGER_TRACES names the folder with the logs, by default
 ../shared/traces.
 """
-# Each figure is the change in mean latency against FIFO, averaged over 64 workers at a load of 0.8 and 16 workers at 0.95. The proxy
-# has a window of 4,000 jobs. With fields, the longest wait is at most 1.38 times FIFO's. docs/results.md credits the logs.
+# Each figure is the change in mean latency against FIFO, averaged over 64 workers at a load of 0.8 and 16 workers at 0.95. The
+# proxy has a window of 4,000 jobs. With fields, the longest wait is at most 1.38 times FIFO's. docs/results.md credits the
+# logs.
 #
 #                                    proxy                         sidecar
 #   log        kind                  without fields   with them    without fields   with them
