@@ -66,8 +66,9 @@ bool sidecar_awaits_confirms(struct sidecar *s, const struct delivery *d, mono_t
 
 bool sidecar_meets_old_job(struct sidecar *s, const struct delivery *d, mono_t now)
 {
-    if (s->decision.safe_life == 0 || !delivery_has_expiration(d) ||
-        delivery_lives_for(d, now) >= s->decision.safe_life ||
+    mono_t safe_life =
+        d->redelivered ? s->decision.safe_life_if_redelivered : s->decision.safe_life;
+    if (safe_life == 0 || !delivery_has_expiration(d) || delivery_lives_for(d, now) >= safe_life ||
         message_deadline_is_checked(&d->message))
         return false;
     s->deadlines.has_met_old_job = true;

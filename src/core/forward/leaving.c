@@ -11,7 +11,8 @@
  *     a late job is better than a lost one.
  *
  * A job's own expiration shows only when the sidecar has taken the job. The jobs that it has by then are requeued. The other
- * replicas then take none, because a quorum queue would put a job that they requeue behind all of those.
+ * replicas then take none, because a quorum queue would put a job that they requeue behind all of those. A replica that starts at that
+ * moment can find the intake empty, so it knows nothing about the age of the redelivered jobs that it gets first.
  */
 #include "base/num.h"
 #include "core/forward/forward_internal.h"
@@ -44,9 +45,12 @@ static bool is_found_empty(const struct forward_leaving *l, const struct forward
 static void follow_intake(struct forward *state, const struct forward_facts *f, mono_t now)
 {
     struct forward_leaving *l = &state->leaving;
-    if (f->backlog.has_met_old_job && l->met_at == 0)
+    if (f->backlog.has_met_old_job && l->met_at == 0) {
         l->met_at = now;
+        l->waited = l->waited > 0 ? l->waited : MONO_NEVER;
+    }
     if (is_found_empty(l, f, now) || (is_attended(state, f) && l->waited == 0)) {
+        l->first_clear_at = l->clear_at == 0 ? now : l->first_clear_at;
         l->clear_at = now;
         l->waited = l->met_at = 0;
     } else if (!is_attended(state, f) && f->intake.ready > 0) {
@@ -87,9 +91,13 @@ enum forward_obstacle forward_decide_leaving(struct forward *state, const struct
     follow_intake(state, f, now);
     if (!may_leave(state, f))
         return FORWARD_NO_OBSTACLE;
-    mono_t life = f->backlog.has_deadlines && f->work.ready > 0 ? 0 : safe_life(l, f);
+    bool would_overtake = f->backlog.has_deadlines && f->work.ready > 0;
+    mono_t life = would_overtake ? 0 : safe_life(l, f);
     /* A requeue costs a job a delivery. */
-    d->safe_life = d->delivery_limit_is_low ? 0 : life;
+    if (!would_overtake && !d->delivery_limit_is_low) {
+        d->safe_life = life;
+        d->safe_life_if_redelivered = now - l->first_clear_at < REQUEUED_WITHIN ? MONO_NEVER : life;
+    }
     bool is_known_old = (f->backlog.has_ttl && f->backlog.ttl < life) ||
                         (f->replicas.any_has_met_old_job && life > 0);
     return l->met_at != 0 || (is_known_old && !f->intake.is_subscribed) ? FORWARD_OLD_BACKLOG

@@ -146,6 +146,21 @@ START_TEST(a_new_replica_is_not_misled_by_one_that_has_just_met_an_old_job)
 }
 END_TEST
 
+/* Another replica has cancelled its consumer, and has not yet requeued the old backlog. */
+START_TEST(a_first_count_of_0_does_not_vouch_for_redelivered_jobs)
+{
+    struct replica r = replica_with((struct forward_backlog){0}, 0);
+    pass(&r, 1);
+    ck_assert(forwards(&r) && r.d.safe_life == 0 && r.d.safe_life_if_redelivered == MONO_NEVER);
+    struct replica later = r;
+    pass(&later, 1);
+    ck_assert(forwards(&later) && later.d.safe_life_if_redelivered == 0);
+    r.facts.backlog.has_met_old_job = true;
+    pass(&r, 1);
+    ck_assert(leaves_for(&r, FORWARD_OLD_BACKLOG) && r.d.requeues);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
@@ -156,6 +171,7 @@ Suite *suite(void)
         an_old_job_with_an_expiration_is_requeued,
         no_job_is_taken_from_a_backlog_in_which_another_replica_has_met_an_old_one,
         a_new_replica_is_not_misled_by_one_that_has_just_met_an_old_job,
+        a_first_count_of_0_does_not_vouch_for_redelivered_jobs,
         NULL};
     return suite_of("leaving", tests);
 }
