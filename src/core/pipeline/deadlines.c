@@ -293,7 +293,7 @@ enum deadlines_place deadlines_choose(const struct deadlines *d, struct deadline
 bool deadlines_await_confirms(const struct deadlines *d, mono_t lives_for, double unconfirmed_ms)
 {
     mono_t may_repeat = mono_max(lives_for / REPEATED_PARTS, LEAST_REPEATED);
-    return lives_for != MONO_NEVER &&
+    return lives_for != MONO_NEVER && d->facts.n_peers == 0 &&
            unconfirmed_ms > mono_to_ms(may_repeat) * fmax(d->facts.slots, 1);
 }
 

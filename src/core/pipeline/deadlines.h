@@ -16,7 +16,7 @@
  * (core/forward/reprieve.h), the work queue has a *patience*. Every waiting job is then tight past a quarter of that time.
  *
  * A crash repeats the jobs that are not confirmed yet, and later jobs wait for those too. So their work is kept within 1 % of a life, or half
- * a second, for each slot.
+ * a second, for each slot. That does not hold beside other replicas, whose later jobs would overtake those that wait for a confirm.
  *
  * The module does not follow single jobs. It sums them up in a few *stretches* of consecutive jobs. The last level is served in order,
  * so the report of one of its jobs shows that all earlier stretches have started. Every error is on the safe side: a stretch is as tight

@@ -230,6 +230,8 @@ START_TEST(a_crash_can_repeat_a_hundredth_of_a_life_or_half_a_second_for_each_sl
     ck_assert(!deadlines_await_confirms(&d, 60 * MINUTE, 144000));
     ck_assert(deadlines_await_confirms(&d, 60 * MINUTE, 144001));
     ck_assert(!deadlines_await_confirms(&d, MONO_NEVER, 1e15));
+    deadlines_follow(&d, &(struct deadlines_facts){.queue_ttl = MONO_NEVER, .n_peers = 1}, MONO_S);
+    ck_assert(!deadlines_await_confirms(&d, 10 * MONO_S, 1e15));
 }
 END_TEST
 
