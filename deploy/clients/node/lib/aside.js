@@ -78,7 +78,8 @@ class Aside {
    * @returns {boolean} whether it goes aside instead of to the handler
    */
   addUnseen(job, now) {
-    return now < this.#backoffEnd && this.#add(job, now);
+    const isSpared = job.isCounted && now < this.#firstAddedAt + LONGEST_HOLD_MS;
+    return now < this.#backoffEnd && !isSpared && this.#add(job, now);
   }
 
   /**

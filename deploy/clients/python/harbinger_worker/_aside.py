@@ -89,7 +89,8 @@ class Aside:
 
     def add_unseen(self, job: Candidate, now: float) -> bool:
         """Returns whether a job that has just arrived goes aside instead of to the handler."""
-        if now >= self._backoff_end or not self.admits(job):
+        is_spared = job.is_counted and now < self._first_added_at + _LONGEST_HOLD
+        if now >= self._backoff_end or is_spared or not self.admits(job):
             return False
         self._add(job, now)
         return True

@@ -85,7 +85,8 @@ final class Aside {
 
     /** Returns whether a job that has just arrived goes aside instead of to the handler. */
     boolean addUnseen(Candidate job) {
-        if (job.arrivedAt >= backoffEnd || !admits(job)) {
+        boolean spared = job.facts.counted && job.arrivedAt < firstAddedAt + LONGEST_HOLD;
+        if (job.arrivedAt >= backoffEnd || spared || !admits(job)) {
             return false;
         }
         add(job, job.arrivedAt);
