@@ -86,7 +86,9 @@ def _properties(scenario, name, number, conduct):
            "headers": {"customer": f"c{number}", "loops": "yes" if conduct == "retry" else "no"}}
     if scenario.has_sizes:
         own["headers"]["size"] = "long" if number == LONG_JOB else "short"
-    if number % 2 and scenario.has_rule("expiration") and conduct != "retry":
+    # Behind large jobs, one could expire on its way to the work queue, and so before the scenario's change.
+    may_lag = scenario.meanwhile == "large-pass" and number >= FIRST_LARGE_JOB
+    if number % 2 and scenario.has_rule("expiration") and conduct != "retry" and not may_lag:
         # Without a priority it stays behind the first job, which does not expire. RabbitMQ ends a job only at the head.
         return {**own, "expiration": str(SHORT_TTL_MS)}
     if number % 2 and scenario.meanwhile not in PASSES:
