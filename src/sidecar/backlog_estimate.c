@@ -87,11 +87,13 @@ static struct worker_registry_totals count_registry(struct inventory *inv, const
     return worker_registry_count_end(&count);
 }
 
-/* A worker usually consumes both the intake and the work queue, and counts once. */
+/* A worker usually consumes both the intake and the work queue, and counts once. In a pass, a quorum intake may still count the consumers
+ * that the daemon has cancelled. */
 static uint32_t unlisted_consumers(struct worker_registry_totals registry,
                                    const struct work_stats *work)
 {
-    uint64_t all = maximum(work->depth_known ? work->depth.consumers : 0, work->intake_workers);
+    uint64_t all = maximum(work->depth_known ? work->depth.consumers : 0,
+                           work->is_sorting ? 0 : work->intake_workers);
     return clamped(without(all, registry.consumers));
 }
 
