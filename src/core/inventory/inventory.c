@@ -372,7 +372,8 @@ static void add_open(struct walk *w, const struct recorded_job *j)
     inv->has_expired = inv->has_expired || (has_expired && weight > 0);
     if (weight > 0)
         count_waiting(inv, kind, its_value_ms, has_expired ? inv->now : j->arrived_at, weight);
-    if (is_sure || (weight >= 1 && w->is_settled))
+    /* The report of a job that an outage has cut off may be lost. */
+    if (is_sure || (weight >= 1 && w->is_settled && !(has_left && j->is_cut_off)))
         note_sure(inv, kind, has_expired ? inv->now : j->arrived_at);
     if (kind == NULL)
         return;
