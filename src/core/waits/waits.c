@@ -227,6 +227,14 @@ static mono_t first_arrival(const struct waits *w, uint64_t job, mono_t at)
     return mono_min(at, upstream_at);
 }
 
+/* RabbitMQ drops expired jobs unseen, and delivers none that has outlived its life. So this job has come later than its place says. */
+static void skip_expired(struct waits *w, const struct waits_arrival *a)
+{
+    while (a->life_ms > 0 &&
+           mono_to_ms(a->at - first_arrival(w, w->last, a->at)) > (double)a->life_ms)
+        w->n_gone++;
+}
+
 void waits_arrived(struct waits *w, const struct waits_arrival *a, mono_t now)
 {
     if (w->last + 1 - w->first == w->room && w->room < w->limit && make_tables(w, now))
@@ -244,6 +252,7 @@ void waits_arrived(struct waits *w, const struct waits_arrival *a, mono_t now)
         kind_at(w, kind)->n_recorded++;
     w->version++;
     w->last++;
+    skip_expired(w, a);
     *job_at(w, w->last) = (struct recorded_job){
         .arrived_at = first_arrival(w, w->last, a->at),
         .ended_at = RECORDED_NEVER,
