@@ -9,7 +9,8 @@
  * to its last end.
  *
  * A task that is retried is compared once, from the arrival of its first attempt to the end of its last. The time of a retry with a
- * countdown says nothing about the order, so the comparison then ends with the attempt before it.
+ * countdown says nothing about the order, so the comparison then ends with the attempt before it. The record gives the attempts of any
+ * other job a common name too, if that comes back with its id (struct lineage).
  *
  * A step is *unplaced* if its sender has run where this daemon cannot see it: on other workers, behind another replica, or behind a chord
  * that Celery has to poll. So is each task of Airflow, whose scheduler sends the next one when the previous ones have ended. A replay of

@@ -22,6 +22,9 @@ enum {
 /* After a worker's event, an ack without a duration is expected to be followed by one for this long. */
 #define EVENTS_EXPECTED_FOR (60 * MONO_S)
 
+/* A job that comes back later, as from a long back-off or from an operator's hand, is a new one. Its pause would outweigh all waits. */
+#define COMES_BACK_WITHIN (60 * MONO_S)
+
 const char *const waits_size_names[WAITS_SIZES] = {"0-100ms", "100ms-1s", "1s-10s", "10s+",
                                                    "unknown"};
 const double waits_bounds_s[WAITS_BOUNDS] = {0.003, 0.01, 0.03, 0.1, 0.3,  1,    3,
@@ -235,6 +238,20 @@ static void skip_expired(struct waits *w, const struct waits_arrival *a)
         w->n_gone++;
 }
 
+/* A worker may copy a job's headers into any number of new jobs, so only the first one counts as its next attempt. The name is even,
+ * unlike Celery's, and the seed makes it differ from those of other queues. */
+static struct lineage lineage_of(struct waits *w, const struct waits_arrival *a)
+{
+    struct recorded_job *earlier = job_at(w, a->earlier);
+    if (a->lineage.task != 0 || earlier == NULL || earlier->has_come_back ||
+        a->at > mono_add(earlier->ended_at, COMES_BACK_WITHIN))
+        return a->lineage;
+    earlier->has_come_back = true;
+    if (earlier->lineage.task == 0)
+        earlier->lineage.task = (uint32_t)hash_bytes(&w->seed, &a->earlier, sizeof a->earlier) << 1;
+    return (struct lineage){.task = earlier->lineage.task};
+}
+
 void waits_arrived(struct waits *w, const struct waits_arrival *a, mono_t now)
 {
     if (w->last + 1 - w->first == w->room && w->room < w->limit && make_tables(w, now))
@@ -250,6 +267,7 @@ void waits_arrived(struct waits *w, const struct waits_arrival *a, mono_t now)
         kinds_add(&w->tables->kinds, value_key_kind(a->key), (uint16_t)(w->limit / JOBS_PER_KIND));
     if (kind != KINDS_NONE)
         kind_at(w, kind)->n_recorded++;
+    struct lineage lineage = lineage_of(w, a);
     w->version++;
     w->last++;
     skip_expired(w, a);
@@ -272,7 +290,7 @@ void waits_arrived(struct waits *w, const struct waits_arrival *a, mono_t now)
         .is_delayed = w->is_delaying,
         .is_sent_by_root = a->is_sent_by_root,
         .continues_loop = a->continues_loop,
-        .lineage = a->lineage,
+        .lineage = lineage,
     };
     w->last_seen_at = now;
 }

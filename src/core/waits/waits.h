@@ -45,7 +45,8 @@ void waits_keep_waiting(struct waits *w, mono_t now);
 
 /* ---- events ---- */
 
-/* Hashes of Celery's names for a task, for the task that has sent it, and for its group. A missing name is 0. */
+/* Hashes of Celery's names for a task, for the task that has sent it, and for its group. A missing name is 0. Any other job gets a name
+ * for its task when it comes back, as from a retry loop. */
 struct lineage {
     uint32_t task, parent, group;
 };
@@ -65,6 +66,7 @@ struct waits_arrival {
     bool is_in_short_queue; /* see core/pipeline/short_jobs.h */
     bool is_sent_by_root;   /* no task has sent its parent */
     struct lineage lineage;
+    uint64_t earlier; /* the job whose id it carries; 0 for none */
 };
 
 void waits_arrived(struct waits *w, const struct waits_arrival *a, mono_t now);
@@ -202,11 +204,12 @@ struct recorded_job {
     unsigned queue : 8; /* in a record of several queues: below its n_queues */
     bool is_scheduled : 1, is_passed : 1, is_sent_by_root : 1, continues_loop : 1;
     bool has_expired : 1, is_in_short_queue : 1;
-    bool is_counted : 1; /* it is in the histograms */
-    bool is_missed : 1;  /* see waits_follow */
-    bool is_delayed : 1; /* see waits_lose_slots */
-    bool is_running : 1; /* only in a copy, where `duration_ms` then tells for how long */
-    bool is_cut_off : 1; /* see waits_follow */
+    bool is_counted : 1;    /* it is in the histograms */
+    bool is_missed : 1;     /* see waits_follow */
+    bool is_delayed : 1;    /* see waits_lose_slots */
+    bool is_running : 1;    /* only in a copy, where `duration_ms` then tells for how long */
+    bool is_cut_off : 1;    /* see waits_follow */
+    bool has_come_back : 1; /* a later job has carried its id */
 };
 
 /* A priority queue serves lower places first, and the jobs of one place in their order. It is at least 1. */

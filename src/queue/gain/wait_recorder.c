@@ -3,6 +3,7 @@
 #include "base/date.h"
 #include "base/num.h"
 #include "core/pipeline/scheduler.h"
+#include "io/amqp/header_names.h"
 #include "io/os/clock.h"
 #include "io/os/random.h"
 
@@ -40,6 +41,16 @@ static void read_lineage(const struct job *job, struct waits_arrival *a)
     a->is_sent_by_root = a->lineage.parent == root;
 }
 
+/* A job that RabbitMQ has dead-lettered, or that a worker has published again, still has the id of its last stay. */
+static uint64_t earlier_number(const struct wait_recorder *m, const struct job *job)
+{
+    char scratch[JOB_SCRATCH_BYTES];
+    return job->header != NULL
+               ? pipeline_own_number(m->pipeline,
+                                     job->header(job->message, X_HARBINGER_ID, scratch))
+               : 0;
+}
+
 static float life_ms_of(const struct decision *decision, mono_t arrived_at)
 {
     mono_t left = decision->life.lives_for;
@@ -65,6 +76,7 @@ static void on_arrived(void *ctx, struct job_listener_id id, const struct job *j
         .is_passed = decision->is_passed,
         .is_in_short_queue = decision->place == SHORT_IN_SHORT_QUEUE,
         .continues_loop = decision->step.continues,
+        .earlier = earlier_number(m, job),
     };
     read_eta(job, &a);
     read_lineage(job, &a);

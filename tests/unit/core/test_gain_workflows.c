@@ -154,6 +154,8 @@ static void on_arrived(void *ctx, struct job_listener_id id, const struct job *j
         a.lineage.parent = 0;
     if (world.hides_lineage)
         a.lineage = (struct lineage){0};
+    if (t->n_all > 0 && world.tasks[t->parent].is_retried)
+        a.earlier = world.tasks[t->parent].number;
     waits_arrived(world.waits, &a, at);
     t->number = waits_last(world.waits);
 }
@@ -383,6 +385,18 @@ START_TEST(a_retried_task_is_one_job_and_no_workflow)
 }
 END_TEST
 
+START_TEST(so_is_a_job_that_comes_back_from_a_retry_loop)
+{
+    plan(retried, 1);
+    world.hides_lineage = true;
+    const struct gain runs[] = {play(GAIN_FIFO), play(GAIN_HARBINGER)};
+    for (const struct gain *g = runs; g < runs + 2; g++) {
+        ck_assert(g->n_failed == 0 && g->workflows.n == 0 && g->doubt == GAIN_NO_DOUBT);
+        ck_assert_double_eq_tol(change(g->by, g->by), change(runs[0].by, runs[1].by), 5);
+    }
+}
+END_TEST
+
 /* The backlog grows and shrinks, so its size does not show that the arrivals depend on the order. */
 START_TEST(steps_that_do_not_name_their_senders_are_a_doubt)
 {
@@ -410,6 +424,7 @@ Suite *suite(void)
                                   workers_that_ack_first_get_no_claim_of_a_cut,
                                   a_chord_that_celery_polls_has_no_time_and_its_callback_no_row,
                                   a_retried_task_is_one_job_and_no_workflow,
+                                  so_is_a_job_that_comes_back_from_a_retry_loop,
                                   steps_that_do_not_name_their_senders_are_a_doubt,
                                   NULL};
     return suite_of("gain_workflows", tests);

@@ -89,6 +89,31 @@ START_TEST(a_scheduled_job_has_no_wait)
 }
 END_TEST
 
+/* Returns the name of the new job's task. */
+static uint32_t come_back(uint64_t earlier, mono_t now)
+{
+    waits_arrived(w, &(struct waits_arrival){.key = key_for("a"), .at = now, .earlier = earlier},
+                  now);
+    return waits_job(w, waits_last(w))->lineage.task;
+}
+
+START_TEST(only_the_first_job_that_soon_carries_an_id_is_the_next_attempt)
+{
+    begin();
+    arrive("a", MONO_S);
+    waits_failed(w, 1, 100, 2 * MONO_S);
+    uint32_t task = come_back(1, 3 * MONO_S);
+    ck_assert(task != 0 && waits_job(w, 1)->lineage.task == task);
+    ck_assert_uint_eq(come_back(1, 3 * MONO_S), 0);
+    waits_failed(w, 2, 100, 4 * MONO_S);
+    ck_assert_uint_eq(come_back(2, 64 * MONO_S), task);
+    waits_failed(w, 4, 100, 65 * MONO_S);
+    ck_assert_uint_eq(come_back(4, 126 * MONO_S), 0);
+    ck_assert_uint_eq(come_back(6, 126 * MONO_S), 0);
+    end();
+}
+END_TEST
+
 START_TEST(an_event_tells_the_duration_after_an_early_ack)
 {
     begin();
@@ -423,6 +448,7 @@ Suite *suite(void)
     const TTest *const tests[] = {a_job_counts_once_in_the_class_of_its_duration,
                                   no_job_runs_for_longer_than_it_has_been_here,
                                   a_scheduled_job_has_no_wait,
+                                  only_the_first_job_that_soon_carries_an_id_is_the_next_attempt,
                                   an_event_tells_the_duration_after_an_early_ack,
                                   a_job_that_waits_beyond_the_record_is_still_measured,
                                   the_time_in_the_intake_counts,
