@@ -47,6 +47,7 @@ struct run {
     mono_t measured_free_at; /* `free_at` in the measured order */
     uint32_t number;
     uint16_t kind;
+    bool is_compared;
 };
 
 /* Sorted times at which a count goes up or down by one. */
@@ -84,13 +85,15 @@ static void add_runs(struct study *s, const struct timeline_job *j, mono_t start
                        .started_at = started_at,
                        .duration = j->duration + s->rest,
                        .number = j->number,
-                       .kind = j->kind};
+                       .kind = j->kind,
+                       .is_compared = j->is_compared};
     if (j->paused_for > 0) {
         s->runs[s->n_runs++] = (struct run){.arrived_at = j->arrived_at,
                                             .started_at = started_at - j->paused_for,
                                             .duration = j->failed_for,
                                             .number = j->number,
-                                            .kind = j->kind};
+                                            .kind = j->kind,
+                                            .is_compared = j->is_compared};
         last.started_at += j->failed_for;
         last.duration -= j->failed_for;
         last.arrived_at = last.started_at - j->paused_for;
@@ -396,11 +399,14 @@ static int by_arrival(const void *a, const void *b)
     return (x->number > y->number) - (x->number < y->number);
 }
 
-/* A rare kind can pass the whole backlog, or be passed by it, without changing the total wait. Kinds that share a place count as one. */
+/* A rare kind can pass the whole backlog, or be passed by it, without changing the total wait. Kinds that share a place count as one.
+ * A kind's row lacks the jobs that are only load, so their latency must not hide how far the others have moved. */
 static bool has_moved_a_kind(const struct study *s)
 {
     double latency[KIND_PLACES] = {0}, moved[KIND_PLACES] = {0};
     for (const struct run *r = s->runs; r < s->runs + s->n_runs; r++) {
+        if (!r->is_compared)
+            continue;
         latency[r->kind % KIND_PLACES] += (double)(r->free_at - r->arrived_at);
         moved[r->kind % KIND_PLACES] += (double)(r->free_at - r->measured_free_at);
     }
@@ -415,6 +421,8 @@ static bool has_moved_far(const struct study *s)
 {
     mono_t longest = 0, farthest = 0;
     for (const struct run *r = s->runs; r < s->runs + s->n_runs; r++) {
+        if (!r->is_compared)
+            continue;
         longest = mono_max(longest, r->free_at - r->arrived_at);
         farthest = mono_max(farthest, llabs(r->free_at - r->measured_free_at));
     }
