@@ -225,10 +225,11 @@ static bool stay_level(const struct arrivals *a)
 }
 
 /* Callers that have only just begun weigh little beside an earlier backlog, but the latest arrivals show them. Any backlog can rest for
- * that long by chance, so a deep one, in which so few jobs change little, does not count. */
+ * that long by chance, so a deep one, in which so few jobs change little, does not count. At the end of a long one they change little
+ * too, so nearly all of them must then have found the same. */
 static bool have_just_levelled(const struct arrivals *a)
 {
-    enum { LATEST = 16, AT_ONE_LEVEL = 11, DEEP = 4 * LATEST };
+    enum { LATEST = 16, AT_ONE_LEVEL = 11, NEARLY_ALL = 14, DEEP = 4 * LATEST };
     size_t n = a->timeline->n, n_periodic = 0, most_same = 0;
     for (size_t i = n - LATEST; n >= LATEST + 2 && i < n; i++) {
         size_t n_same = 0;
@@ -238,7 +239,11 @@ static bool have_just_levelled(const struct arrivals *a)
             most_same = maximum(most_same, n_same);
         n_periodic += is_periodic(&a->timeline->jobs[i]);
     }
-    return most_same >= AT_ONE_LEVEL && 2 * n_periodic < LATEST;
+    struct signs latest = {0};
+    for (size_t i = 0; i < n; i++)
+        note_sign(&latest, a->n_found[i], i + LATEST >= n);
+    size_t needed = latest.weight >= HEAVY_SHARE * latest.queued ? AT_ONE_LEVEL : NEARLY_ALL;
+    return most_same >= needed && 2 * n_periodic < LATEST;
 }
 
 static bool show_any_sign(const struct arrivals *a)
