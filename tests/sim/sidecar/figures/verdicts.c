@@ -164,7 +164,13 @@ struct latencies {
     double mean_ms;
 };
 
-/* A job that has not ended counts with its time so far. One that has failed for good or expired has no latency. */
+static bool has_failed_by(const struct career *c, mono_t at)
+{
+    return c->outcome == CAREER_FAILED && c->ended_at <= at;
+}
+
+/* A job that has not ended counts with its time so far. One that has failed for good or expired has no latency. If it has failed in the
+ * measured run, it has none in the other one either, or the two means would be those of different jobs. */
 static struct latencies latencies_in(const struct world *run, const struct world *w,
                                      const struct moment *m, enum row row, enum scope scope)
 {
@@ -173,6 +179,8 @@ static struct latencies latencies_in(const struct world *run, const struct world
         const struct career *c = &run->site->book->careers[i];
         mono_t due_at = run->tasks[i].due_at;
         if (!is_in_row(&w->tasks[i], row) || !is_in_scope(w, m, i, scope) || due_at >= m->at)
+            continue;
+        if (has_failed_by(&w->site->book->careers[i], m->at))
             continue;
         if (c->outcome == CAREER_DONE || c->ended_at > m->at)
             sum.mean_ms +=
