@@ -3,6 +3,7 @@
 #include "io/amqp/channel.h"
 #include "io/os/clock.h"
 #include "io/os/random.h"
+#include "io/os/timer.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -15,26 +16,30 @@ enum {
 
 #define RETRY_MAX    (600 * MONO_S) /* RabbitMQ logs each refusal as an error */
 #define REBIND_AFTER (60 * MONO_S)
+#define ACKS_WITHIN  (250 * MONO_MS)
 
 /* ---- what RabbitMQ says ---- */
 
+/* A lone ack wakes as many of RabbitMQ's processes as a publish does. So one ack covers many deliveries. */
 static void on_delivery(void *ctx, uint64_t tag, bool redelivered, struct message *m)
 {
     struct inbox *in = ctx;
+    if (2 * (tag - in->acked_tag) >= in->o.prefetch)
+        timer_soon(in->ack_timer);
+    else if (in->latest_tag == in->acked_tag)
+        timer_in(in->ack_timer, ACKS_WITHIN);
     in->latest_tag = tag;
-    channel_want_flush(in->channel);
     in->o.on_message(in->o.ctx, m);
     message_free(m);
 }
 
-/* One ack covers the deliveries of a turn. */
-static void on_flush(void *ctx)
+static void on_ack_due(evutil_socket_t fd, short what, void *ctx)
 {
     struct inbox *in = ctx;
     amqp_basic_ack_t ack = {.delivery_tag = in->latest_tag, .multiple = true};
-    if (in->latest_tag == 0)
+    if (in->latest_tag == in->acked_tag)
         return;
-    in->latest_tag = 0;
+    in->acked_tag = in->latest_tag;
     if (channel_send(in->channel, AMQP_BASIC_ACK_METHOD, &ack) == ERR_NOMEM)
         channel_abort(in->channel, &(struct loss){.kind = LOSS_NOMEM});
 }
@@ -150,11 +155,11 @@ static int open_queue(struct inbox *in, struct conn *conn)
         .on_delivery = on_delivery,
         .on_returned = in->o.on_returned != NULL ? on_returned : NULL,
         .on_cancel = on_cancel,
-        .on_flush = on_flush,
         .ctx = in,
     };
     amqp_basic_qos_t qos = {.prefetch_count = in->o.prefetch};
-    int r = channel_new(conn, &options, &in->channel);
+    in->ack_timer = timer_new(link_base(in->o.link), on_ack_due, in);
+    int r = in->ack_timer != NULL ? channel_new(conn, &options, &in->channel) : ERR_NOMEM;
     if (r == 0)
         r = declare_queue(in);
     if (r == 0)
@@ -212,7 +217,9 @@ void inbox_init(struct inbox *in, const struct inbox_options *o)
 void inbox_fini(struct inbox *in)
 {
     channel_free(in->channel);
+    timer_free(in->ack_timer);
     in->channel = NULL;
+    in->ack_timer = NULL;
     in->is_binding = in->is_open = false;
-    in->latest_tag = 0;
+    in->latest_tag = in->acked_tag = 0;
 }

@@ -48,7 +48,8 @@ struct inbox {
     char last_bound[256];   /* the latest queue that was open, or "" */
     mono_t next_attempt_at; /* the owner may set it to 0 */
     bool is_binding;        /* RabbitMQ has not answered the latest attempt yet */
-    uint64_t latest_tag;    /* of a delivery that is not acked yet, or 0 */
+    uint64_t latest_tag, acked_tag;
+    struct event *ack_timer; /* NULL while closed */
     struct backoff backoff;
 };
 
