@@ -14,13 +14,12 @@ static mono_t ttl_of_intake(const struct sidecar *s)
     return ms.is_set && ms.value < MONO_NEVER / MONO_MS ? (mono_t)ms.value * MONO_MS : MONO_NEVER;
 }
 
-/* Only a quorum queue of RabbitMQ 4.0 to 4.2 both lets a job overtake and counts its nacks. */
 static mono_t patience_of_work_queue(const struct sidecar *s)
 {
     const struct work_view *v = &s->rules.view;
     int64_t limit = work_delivery_limit(v->work, v->version);
-    bool drops_requeued_jobs = limit != WORK_NO_LIMIT && !work_queue_sends_back(v) &&
-                               queue_priorities_of(v->work, v->version).kind == PRIORITIES_TWO;
+    bool drops_requeued_jobs =
+        limit != WORK_NO_LIMIT && !work_queue_sends_back(v) && sidecar_may_reprieve(s);
     return drops_requeued_jobs ? reprieve_patience((uint64_t)limit + 1) : 0;
 }
 

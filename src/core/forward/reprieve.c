@@ -17,29 +17,28 @@ void reprieve_counted(struct reprieve *r, uint64_t n_waiting, mono_t now)
 {
     if (now >= r->forgets_at) {
         r->backlog_for = 0;
-        r->has_granted = false;
+        r->granted_at = 0;
     }
     if (n_waiting == 0) {
         r->was_empty = true;
         r->empty_at = now;
-        r->last_involved = minimum(r->last_involved, r->newest);
         return;
     }
     mono_t backlog_for = r->was_empty ? now - r->empty_at : MONO_NEVER;
     if (backlog_for >= r->backlog_for) {
         r->backlog_for = backlog_for;
         r->forgets_at = now + LINGERS_FOR;
-        r->last_involved = UINT64_MAX;
     }
 }
 
 bool reprieve_grant(struct reprieve *r, struct reprieve_job job, mono_t now)
 {
-    bool may_have_waited = job.number <= r->last_involved && (job.has_overtaken || r->has_granted);
-    if (now >= r->forgets_at || r->backlog_for < reprieve_patience(job.n_deliveries) / 2 ||
-        !(may_have_waited || job.has_replicas))
+    mono_t long_wait = reprieve_patience(job.n_deliveries) / 2;
+    bool has_waited = job.has_overtaken && job.age >= long_wait;
+    bool precedes_reprieved = r->granted_at != 0 && job.age >= now - r->granted_at;
+    if (now >= r->forgets_at || r->backlog_for < long_wait ||
+        !(has_waited || precedes_reprieved || job.has_replicas))
         return false;
-    r->has_granted = true;
-    r->last_involved = maximum(r->last_involved, r->newest);
+    r->granted_at = now;
     return true;
 }

@@ -5,10 +5,10 @@
  * must return the job every 30 s, and a quorum queue of RabbitMQ 4.0 to 4.2 counts each return. So a long backlog uses up the job's
  * deliveries, although plain RabbitMQ would not yet have delivered it.
  *
- * A backlog is *long* once it has lasted for half of those holds, and so is one that the daemon has inherited. A job that has overtaken
- * and then reaches the limit is *reprieved*: it is forwarded once more, at the last level. There it follows younger jobs, which may wait
- * for it and reach the limit in turn. So those are reprieved too, which restores their order. Another replica's reprieves are unknown,
- * and are assumed. A job that was forwarded after that backlog and its reprieves has waited for none of them, and gets no second set.
+ * A wait is *long* once it has lasted for half of those holds. A job that has overtaken, and reaches the limit a long time after it was
+ * forwarded into a long backlog, is *reprieved*: it is forwarded once more, at the last level. There it follows younger jobs, which may wait
+ * for it and reach the limit in turn. So the jobs that were forwarded by then are reprieved too, which restores their order. Another
+ * replica's reprieves are unknown, and are assumed. An inherited backlog counts as long, and so does the wait of a job of unknown age.
  *
  * A job that always fails looks the same, and gets twice its deliveries during a long backlog. A work queue without the way back
  * (config/work_queue.h) ends its jobs itself, so none of them can be reprieved. There jobs overtake only in a backlog that is far shorter
@@ -27,17 +27,14 @@ struct reprieve {
     mono_t empty_at;    /* the latest such count */
     mono_t backlog_for; /* the duration of the longest recent backlog */
     mono_t forgets_at;  /* shortly after its end */
-    bool has_granted;   /* during that backlog */
-    uint64_t newest;    /* the number of the latest forwarded job; the caller sets it */
-    /* The newest job at that backlog's end or latest reprieve, or UINT64_MAX while it lasts. */
-    uint64_t last_involved;
+    mono_t granted_at;  /* the latest reprieve during that backlog; 0 for none */
 };
 
 struct reprieve_job {
     uint64_t n_deliveries; /* that the work queue has allowed it */
     bool has_overtaken;
     bool has_replicas; /* the daemon has */
-    uint64_t number;   /* 0 if another process has forwarded it */
+    mono_t age;        /* since it was forwarded; MONO_NEVER if that is not known */
 };
 
 /* How long a job with so many deliveries can be set aside. It is positive. */

@@ -25,6 +25,7 @@
 #define X_HARBINGER_PRIORITY      "x-harbinger-priority"
 #define X_HARBINGER_TTL           "x-harbinger-ttl"
 #define X_HARBINGER_DEADLINE      "x-harbinger-deadline"
+#define X_HARBINGER_FORWARDED     "x-harbinger-forwarded"
 #define X_HARBINGER_DEATHS        "x-harbinger-deaths"
 #define X_HARBINGER_REDELIVERED   "x-harbinger-redelivered"
 #define X_HARBINGER_ARRIVED       "x-harbinger-arrived"

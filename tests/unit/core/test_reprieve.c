@@ -4,8 +4,9 @@
 
 enum { DELIVERIES = 21, LONG_S = 285 };
 
-static const struct reprieve_job overtaker = {.n_deliveries = DELIVERIES, .has_overtaken = true};
-static const struct reprieve_job follower = {.n_deliveries = DELIVERIES};
+static const struct reprieve_job overtaker = {
+    .n_deliveries = DELIVERIES, .has_overtaken = true, .age = MONO_NEVER};
+static const struct reprieve_job follower = {.n_deliveries = DELIVERIES, .age = MONO_NEVER};
 
 static mono_t at(int seconds)
 {
@@ -23,7 +24,8 @@ static struct reprieve after_backlog(int seconds)
 static bool grants_after(int seconds, uint64_t n_deliveries)
 {
     struct reprieve r = after_backlog(seconds);
-    return reprieve_grant(&r, (struct reprieve_job){n_deliveries, true, true}, at(seconds));
+    return reprieve_grant(&r, (struct reprieve_job){n_deliveries, true, true, MONO_NEVER},
+                          at(seconds));
 }
 
 START_TEST(a_backlog_is_long_once_it_can_have_cost_half_of_the_deliveries)
@@ -71,26 +73,29 @@ START_TEST(a_job_of_the_last_level_is_reprieved_only_if_an_older_one_may_follow_
 }
 END_TEST
 
-static bool grants_job(struct reprieve *r, uint64_t number)
+static bool grants_at_age(struct reprieve *r, struct reprieve_job job, int age_s, int now_s)
 {
-    struct reprieve_job job = overtaker;
-    job.number = number;
-    return reprieve_grant(r, job, at(LONG_S + 10));
+    job.age = age_s * MONO_S;
+    return reprieve_grant(r, job, at(now_s));
 }
 
-START_TEST(a_job_that_comes_after_the_backlog_and_its_reprieves_gets_none)
+START_TEST(a_young_job_gets_none_in_an_inherited_backlog)
+{
+    struct reprieve r = {0};
+    reprieve_counted(&r, 1, at(0));
+    ck_assert(!grants_at_age(&r, overtaker, LONG_S - 1, 0));
+    ck_assert(grants_at_age(&r, overtaker, LONG_S, 0));
+}
+END_TEST
+
+START_TEST(a_job_that_comes_after_the_reprieves_gets_none)
 {
     struct reprieve r = after_backlog(LONG_S);
-    r.newest = 100;
-    reprieve_counted(&r, 0, at(LONG_S + 1));
-    r.newest = 110;
-    reprieve_counted(&r, 5, at(LONG_S + 2));
-    reprieve_counted(&r, 0, at(LONG_S + 3));
-    ck_assert(!grants_job(&r, 101));
-    ck_assert(grants_job(&r, 100));
-    r.newest = 120;
-    ck_assert(!grants_job(&r, 111));
-    ck_assert(grants_job(&r, 110));
+    ck_assert(reprieve_grant(&r, overtaker, at(LONG_S)));
+    ck_assert(!grants_at_age(&r, overtaker, 9, LONG_S + 10));
+    ck_assert(!grants_at_age(&r, follower, 9, LONG_S + 10));
+    ck_assert(grants_at_age(&r, follower, 10, LONG_S + 10));
+    ck_assert(grants_at_age(&r, follower, 9, LONG_S + 10));
 }
 END_TEST
 
@@ -101,7 +106,8 @@ Suite *suite(void)
         an_inherited_backlog_is_long,
         a_reprieve_outlasts_the_backlog_by_a_minute,
         a_job_of_the_last_level_is_reprieved_only_if_an_older_one_may_follow_it,
-        a_job_that_comes_after_the_backlog_and_its_reprieves_gets_none,
+        a_young_job_gets_none_in_an_inherited_backlog,
+        a_job_that_comes_after_the_reprieves_gets_none,
         NULL};
     return suite_of("reprieve", tests);
 }
