@@ -12,7 +12,9 @@ if "--pool=gevent" in sys.argv:
     gevent.monkey.patch_all()
 
 import socket  # noqa: E402
+import struct  # noqa: E402
 
+import billiard.connection  # noqa: E402
 import celery  # noqa: E402
 import kombu.transport.pyamqp  # noqa: E402
 from celery.worker.autoscale import Autoscaler  # noqa: E402
@@ -27,6 +29,11 @@ class Grower(Autoscaler):
 
     def scale_down(self, n):
         pass
+
+
+def send_at_once(connection, data):
+    """A process writes a large result, such as a failure's, in two parts. Celery 5.6 hangs if its shutdown begins between them."""
+    connection._send(struct.pack("!i", len(data)) + bytes(data))
 
 
 def work(task):
@@ -50,6 +57,7 @@ for kind, rate_limit in SETUP["rate_limits"].items():
     app.task(work, name=kind, bind=True, rate_limit=rate_limit, throws=(ValueError,))
 if not SETUP["asks_for_global_qos"]:
     kombu.transport.pyamqp.Transport.qos_semantics_matches_spec = lambda *_: True
+billiard.connection.Connection._send_bytes = send_at_once
 # With a direct exchange the worker keeps the tasks that have an ETA, and this step would only declare 28 queues.
 Consumer.Blueprint.default_steps.remove("celery.worker.consumer.delayed_delivery:DelayedDelivery")
 

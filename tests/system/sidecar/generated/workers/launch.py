@@ -14,6 +14,7 @@ import subprocess
 import sys
 import tempfile
 import threading
+import time
 import uuid
 
 from rig import Puppet, harness, packaged
@@ -33,6 +34,7 @@ class CeleryWorker(contextlib.ExitStack):
     def __init__(self, scenario, driver, is_plain, uri, perform, only=""):
         super().__init__()
         self._folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="harbinger-celery.")))
+        self._is_plain = is_plain
         self._serve(perform)
         *launcher, python, _ = driver.plain if is_plain else driver.packaged
         path = []
@@ -74,7 +76,13 @@ class CeleryWorker(contextlib.ExitStack):
 
     def retire(self):
         self.process.terminate()
-        self.process.wait(120)
+        try:
+            self.process.wait(120)
+        except subprocess.TimeoutExpired as error:
+            self.process.send_signal(signal.SIGUSR1)  # Celery prints its threads' stacks
+            time.sleep(1)
+            print(*self.output(), sep="\n", file=sys.stderr, flush=True)
+            raise AssertionError(f"the worker {'without' if self._is_plain else 'with'} the package does not end") from error
 
     def output(self):
         return (self._folder / "log").read_text(encoding="utf-8", errors="replace").splitlines()
