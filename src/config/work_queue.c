@@ -159,21 +159,35 @@ bool work_needs_detour(const struct work_view *v)
            (work_knows_exchange(v->intake) || v->intake->policies_known);
 }
 
-/* A job that meets a limit of only the work queue is alive (queue/intake/dead_jobs.h), but it takes a worker's requeue to meet one.
- * The detour cannot keep a dead letter that its target refuses. */
+bool work_may_have_keeper(const struct work_view *v)
+{
+    return v->intake->type == TOPOLOGY_QUORUM && server_version_at_least(v->version, 4, 0);
+}
+
+bool work_needs_keeper(const struct work_view *v)
+{
+    return v->intake->keeps_dead_letters && work_may_have_keeper(v);
+}
+
+/* A job that meets a limit of only the work queue is alive (queue/intake/dead_jobs.h), but it takes a worker's requeue to meet one. */
 bool work_suits_detour(const struct work_view *v, bool has_workers)
 {
     bool has_own_limit =
         work_has_lower_limit(v) || (queue_is_bounded(v->work) && v->work->drops_head);
     return work_queue_sends_back(v) && queue_rules_are_current(v->intake) &&
-           !(has_own_limit && has_workers) && !v->intake->keeps_dead_letters;
+           !(has_own_limit && has_workers) &&
+           (!v->intake->keeps_dead_letters || work_needs_keeper(v));
 }
 
 void work_detour_shape(const struct work_view *v, struct shape *shape)
 {
-    shape_add(shape, "x-queue-type", "classic", 0);
+    shape_add(shape, "x-queue-type", work_needs_keeper(v) ? "quorum" : "classic", 0);
     shape_add(shape, "x-message-ttl", NULL, 0);
     add_target_of(v->intake, shape);
+    if (work_needs_keeper(v)) {
+        shape_add(shape, SHAPE_DEAD_LETTER_STRATEGY, "at-least-once", 0);
+        shape_add(shape, "x-overflow", "reject-publish", 0);
+    }
     /* An exchange that does not exist keeps a policy for all queues from giving the detour one. */
     if (!v->intake->has_dead_letters)
         shape_add(shape, SHAPE_DEAD_LETTER_EXCHANGE, BACK_EXCHANGE_PREFIX, 0);

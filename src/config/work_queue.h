@@ -73,6 +73,11 @@ bool work_queue_sends_back(const struct work_view *v);
  * the intake has room. */
 bool work_needs_detour(const struct work_view *v);
 
+/* Whether the detour can ever be a keeper (io/amqp/reroute.h), and whether it is one now, because the intake keeps a dead letter that
+ * its target refuses. */
+bool work_may_have_keeper(const struct work_view *v);
+bool work_needs_keeper(const struct work_view *v);
+
 /* Whether the detour would end every dead job as the intake does. `has_workers` is about the work queue. */
 bool work_suits_detour(const struct work_view *v, bool has_workers);
 

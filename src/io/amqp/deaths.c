@@ -203,7 +203,7 @@ static bool undo_detours(const struct death_history *h, const struct deaths_view
     out->n = 0;
     for (size_t i = 0; i < h->n; i++) {
         struct death d = h->v[i];
-        if (text_begins_with(d.queue, BACK_RELAY_PREFIX)) {
+        if (v->is_continued && text_begins_with(d.queue, BACK_RELAY_PREFIX)) {
             differs = true;
             continue;
         }

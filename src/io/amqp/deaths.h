@@ -27,7 +27,7 @@
 
 #define X_DEATH     "x-death"
 #define DEATHS_MARK "x-harbinger-carried"
-/* Of the detour's second queue. RabbitMQ reserves "amq.", so this is no other intake's way back. */
+/* Of the detour's relay or keeper (reroute.h). RabbitMQ reserves "amq.", so this is no other intake's way back. */
 #define BACK_RELAY_PREFIX "harbinger.back.amq."
 
 enum { DEATHS_MAX = 32 }; /* entries of a history */

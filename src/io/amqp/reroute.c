@@ -43,12 +43,24 @@ static int delete_queue(struct reroute *r, const char *name, bool is_last)
                         is_last && r->phase == GOING_DIRECT ? on_last_answer : NULL);
 }
 
+/* The queue need not exist. */
+static int unbind_queue(struct reroute *r, const char *name, bool is_last)
+{
+    amqp_queue_unbind_t unbind = {.queue = lib_string(name),
+                                  .exchange = lib_string(r->job.exchange),
+                                  .routing_key = lib_string("")};
+    return channel_call(r->ch, AMQP_QUEUE_UNBIND_METHOD, &unbind, is_last ? on_last_answer : NULL);
+}
+
+/* No RabbitMQ has both a relay and a keeper. */
 static int ask_for_queue(struct reroute *r)
 {
-    bool has_relay = r->job.relay[0] != '\0';
+    bool has_relay = r->job.relay[0] != '\0', has_keeper = r->job.keeper[0] != '\0';
     int rc = bind_queue(r, r->job.queue, r->job.exchange);
     if (rc == 0)
-        rc = delete_queue(r, r->job.exchange, !has_relay);
+        rc = delete_queue(r, r->job.exchange, !has_relay && !has_keeper);
+    if (rc == 0 && has_keeper)
+        return unbind_queue(r, r->job.keeper, r->phase == GOING_DIRECT);
     return rc == 0 && has_relay ? delete_queue(r, r->job.relay, true) : rc;
 }
 
@@ -72,17 +84,17 @@ static int ask_for_relay(struct reroute *r, struct shape *first)
 
 static int ask_for_detour(struct reroute *r)
 {
-    const char *name = r->job.exchange;
-    amqp_queue_unbind_t unbind = {.queue = lib_string(r->job.queue),
-                                  .exchange = lib_string(name),
-                                  .routing_key = lib_string("")};
+    const char *name = r->job.takes_keeper ? r->job.keeper : r->job.exchange;
+    const char *other = r->job.takes_keeper ? r->job.exchange : r->job.keeper;
     struct shape first = r->job.detour;
     int rc = r->job.relay[0] != '\0' ? ask_for_relay(r, &first) : 0;
     if (rc == 0)
         rc = declare(r, (struct topology_object){.kind = TOPOLOGY_QUEUE, .name = name}, &first);
     if (rc == 0)
-        rc = bind_queue(r, name, name);
-    return rc < 0 ? rc : channel_call(r->ch, AMQP_QUEUE_UNBIND_METHOD, &unbind, on_last_answer);
+        rc = bind_queue(r, name, r->job.exchange);
+    if (rc == 0 && other[0] != '\0')
+        rc = unbind_queue(r, other, false);
+    return rc < 0 ? rc : unbind_queue(r, r->job.queue, true);
 }
 
 static int ask(struct reroute *r)

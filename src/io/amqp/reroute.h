@@ -2,6 +2,9 @@
  * Points a fanout exchange either at a queue, or at a *detour*: a queue of Harbinger's own, with the exchange's name.
  * The detour can lead through a *relay*, which is a second such queue behind an exchange of its own name.
  *
+ * A detour that must keep refused messages is the *keeper*, a quorum queue. AMQP does not show what that still keeps, so it is only
+ * unbound, and never deleted or replaced.
+ *
  * The new binding comes before the old one goes, so a message is never unroutable, and for a moment it can reach both queues.
  * A detour that exists with other arguments is replaced. If RabbitMQ refuses the detour, the exchange leads to the queue.
  * A user who may not configure the exchange gets only that binding.
@@ -19,7 +22,8 @@ struct reroute;
 struct reroute_job {
     const char *exchange, *queue; /* borrowed until `done` */
     char relay[256];              /* "" for none */
-    bool takes_detour;
+    char keeper[256];             /* "" if there never is one */
+    bool takes_detour, takes_keeper;
     struct shape detour; /* the arguments of its last queue */
     /* Called once, from the loop; it may free the reroute. `why` is NULL after a success. */
     void (*done)(void *ctx, const struct loss *why);

@@ -358,7 +358,7 @@ class Application(contextlib.ExitStack):
 
         def is_ready():
             now = targets()
-            has_intake, has_detour = (f'{{<<"{name}">>,[' in now for name in (self.intake, back))
+            has_intake, has_detour = f'{{<<"{self.intake}">>,[' in now, '{<<"harbinger.back.' in now
             return has_intake and not has_detour if detour is None else has_detour and detour in now and not has_intake
         wait_until(lambda: not self.daemons or is_ready(), what=lambda: f"the way back, which leads to {targets()}")
 

@@ -353,6 +353,30 @@ def a_worker_without_the_package_gets_no_dead_job_after_the_delivery_limit_was_r
         equal(_bodies(app.dead_letters(1, rolled_back)), [("job", "order")])
 
 
+def with_at_least_once_a_worker_without_the_package_gets_no_dead_job_and_a_full_queue_loses_none():
+    kind, = forwarded_kinds([QUORUM])
+    harness.evaluate("application:set_env(rabbit, dead_letter_worker_publisher_confirm_timeout, 3000).")
+    with Application(kind=kind) as app:
+        _declare(app)
+        app.v.policy(INTAKE, {**TO_DLX, "dead-letter-strategy": "at-least-once", "overflow": "reject-publish"})
+        app.v.policy("dead", {"max-length": 0, "overflow": "reject-publish"})
+        app.start_daemon(is_managed=True)
+        leaving = app.start_worker()
+        app.publish(["job"], **ORDER)
+        app.stop_worker(leaving)
+        rolled_back = app.subscribe(INTAKE)
+        app.await_way_back(detour="at-least-once")
+        app.v.channel.basic_reject(app.v.get(WORK)[0].delivery_tag, requeue=False)
+        app.let_pass(1)
+        equal((app.v.depth("dead"), rolled_back.poll()), (0, []), "the dead letters and the jobs")
+
+        app.stop_worker(rolled_back)
+        worker = app.start_worker()
+        app.await_way_back()
+        app.v.policy("dead", {"max-length": 10})
+        equal(_bodies(app.dead_letters(1, worker)), [("job", "order")])
+
+
 @like_plain_rabbitmq
 def the_way_back_returns_with_a_deleted_intake(app):
     _declare(app)

@@ -246,6 +246,10 @@ START_TEST(a_round_through_the_detour_counts_like_any_other)
                 {"work", "rejected", 1}, {BACK_RELAY_PREFIX "jobs", "expired", 1});
     ck_assert_str_eq(forwarded(job("", of_4, before, 0), true, false),
                      "wait expired 3;jobs rejected 3;");
+    const struct entry *kept = HISTORY(
+        {"wait", "expired", 1}, {BACK_RELAY_PREFIX "jobs", "expired", 1}, {"work", "rejected", 1});
+    ck_assert_str_eq(forwarded(job("", kept, before, 0), true, false),
+                     "wait expired 3;jobs rejected 3;");
     ck_assert_str_eq(forwarded(job("", of_3, NULL, 0), true, true),
                      "wait expired 3;jobs rejected 3;");
 }
