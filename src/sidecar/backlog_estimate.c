@@ -195,6 +195,13 @@ static bool has_other_jobs(const struct backlog_estimate *s, double n_ready_now)
     return n_ready_now > s->total.waiting - s->inventory.unreported.n_left - n_begun(s);
 }
 
+/* The work queue's first count comes before the decision that takes note of it. */
+static bool may_have_inherited(const struct sidecar *s)
+{
+    return !s->queue.health_check.is_rid_of_inherited &&
+           (!s->decision.pass.has_counted || s->decision.pass.n_inherited > 0);
+}
+
 /* Corrects the unreported jobs by RabbitMQ's count. Far more of them than the workers can have show that reports are lost, and the jobs
  * that have left the work queue then say nothing about those that wait. */
 static void settle_work_queue(struct backlog_estimate *s, const struct sidecar *sidecar,
@@ -204,9 +211,7 @@ static void settle_work_queue(struct backlog_estimate *s, const struct sidecar *
     struct inventory_order order = order_of(sidecar);
     uint64_t n_come = sidecar_n_unseen(sidecar);
     double n_now = fmax((double)(depth.waiting + n_come) - inv->unreported.n_ended_since, 0);
-    s->has_inherited = has_other_jobs(s, n_now) &&
-                       !sidecar->queue.health_check.is_rid_of_inherited &&
-                       sidecar->decision.pass.n_inherited > 0;
+    s->has_inherited = has_other_jobs(s, n_now) && may_have_inherited(sidecar);
     uint32_t ready = s->has_inherited ? (uint32_t)n_now : n_ready(s, depth.waiting, n_come);
     double gone = n_gone(s, ready);
     bool has_lost_reports = gone > 2.0 * s->registry.prefetch + s->slots;
