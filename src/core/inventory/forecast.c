@@ -281,13 +281,14 @@ static void allow_for_count(struct figure_range *r, const struct inventory *inv,
                  r->high + (k->most - k->waiting) * ms, FIGURE_INSIDE_WORKERS);
 }
 
-/* The shortest known job is no limit for the unseen ones if they may expire, or if kinds wait that have not run yet. */
+/* The shortest known job is no limit for the unseen ones if they may expire, if kinds wait that have not run yet, or if only the longer
+ * jobs of an earlier process have been learned. */
 static bool may_be_shorter(const struct inventory *inv, const struct inventory_pile *p)
 {
     FOR_EACH_KIND (k, inv)
         if (k->estimate_ms < 0 && k->waiting > 0)
             return true;
-    return p->may_expire;
+    return p->may_expire || inv->has_learned_from_leftovers;
 }
 
 /* Sets the piles' work, and returns that of the whole backlog. A few unseen jobs among many others are taken for mean ones. */

@@ -694,6 +694,19 @@ START_TEST(jobs_of_unseen_kinds_are_mean_ones_only_if_something_shows_that)
 }
 END_TEST
 
+START_TEST(durations_of_leftovers_are_no_limit_for_unseen_jobs)
+{
+    begin();
+    teach("export", 3000, 10);
+    take(AT(100));
+    inv.has_learned_from_leftovers = true;
+    (void)inventory_add_unseen(&inv, INVENTORY_WORK_QUEUE, 48);
+    sum_up(with_slots(4));
+    EXPECT(inv.figures.done_in_ms, FIGURE_AT_LEAST, 0, FIGURE_UNSEEN_JOBS);
+    end();
+}
+END_TEST
+
 START_TEST(an_age_is_a_bound_if_an_older_job_may_be_out_of_sight)
 {
     begin();
@@ -768,6 +781,7 @@ Suite *suite(void)
         a_kind_is_done_when_its_last_job_has_had_its_turn,
         jobs_that_have_left_the_work_queue_wait_only_inside_a_worker,
         jobs_of_unseen_kinds_are_mean_ones_only_if_something_shows_that,
+        durations_of_leftovers_are_no_limit_for_unseen_jobs,
         an_age_is_a_bound_if_an_older_job_may_be_out_of_sight,
         unreported_jobs_of_a_new_kind_run_unless_they_are_too_many_for_the_consumers,
         an_unknown_kind_takes_as_long_as_its_jobs_have_run_and_may_run_inside_a_worker,
