@@ -57,6 +57,7 @@ struct registered_worker *worker_registry_enter(struct worker_registry *c, const
         return NULL;
     (void)snprintf(w->name, sizeof w->name, "%s", name);
     w->pid = pid;
+    w->shared_until = c->shared_until;
     memmove((void *)(c->v + at + 1), (void *)(c->v + at), (c->n++ - at) * each);
     c->v[at] = w;
     return w;
@@ -65,6 +66,7 @@ struct registered_worker *worker_registry_enter(struct worker_registry *c, const
 static void remove_at(struct worker_registry *c, size_t at)
 {
     struct registered_worker *w = c->v[at];
+    c->shared_until = mono_max(c->shared_until, w->shared_until);
     if (c->on_forget != NULL)
         c->on_forget(c->ctx, w);
     memmove((void *)(c->v + at), (void *)(c->v + at + 1),

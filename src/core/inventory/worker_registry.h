@@ -44,6 +44,8 @@ struct worker_registry {
     struct registered_worker **v; /* by name */
     size_t n, cap;
     bool has_had_workers;
+    /* The latest of the forgotten workers. A new one begins with it, as it may be one of those after an outage, or their successor. */
+    mono_t shared_until;
     /* The worker is about to be freed. May be NULL. */
     void (*on_forget)(void *ctx, const struct registered_worker *w);
     void *ctx;

@@ -172,6 +172,22 @@ START_TEST(a_worker_is_leaving_from_its_cancel_until_it_is_forgotten)
 }
 END_TEST
 
+START_TEST(a_worker_that_returns_from_a_silence_is_still_shared)
+{
+    begin();
+    ck_assert(hear("{'name':'w','queues':[{'queue':'jobs','slots':1,'busy':0},"
+                   "{'queue':'other','slots':1,'busy':1}]}",
+                   AT(0)));
+    ck_assert(count(AT(0), 0, 0).is_shared);
+    ck_assert_uint_eq(count(AT(30), 0, 0).workers, 0);
+    ck_assert(hear(ENTRY("'slots':1,'busy':1"), AT(40)));
+    ck_assert(count(AT(40), 0, 0).is_shared);
+    ck_assert(hear(ENTRY("'slots':1,'busy':1"), AT(61)));
+    ck_assert(!count(AT(61), 0, 0).is_shared);
+    end();
+}
+END_TEST
+
 START_TEST(a_job_runs_until_its_report_and_does_not_wait_meanwhile)
 {
     begin();
@@ -314,6 +330,7 @@ Suite *suite(void)
         the_registry_has_a_limit_and_silent_workers_make_room,
         a_late_copy_from_a_replica_does_not_bring_a_worker_back,
         a_worker_is_leaving_from_its_cancel_until_it_is_forgotten,
+        a_worker_that_returns_from_a_silence_is_still_shared,
         a_job_runs_until_its_report_and_does_not_wait_meanwhile,
         events_add_only_the_tasks_that_are_too_young_for_the_status,
         without_a_status_a_task_is_overdue_only_if_no_other_can_hide_its_end,
