@@ -36,9 +36,9 @@ struct work_stats sidecar_stats(const struct sidecar *s)
     work.n_suspects = list_length(&s->suspects) + parking.n_waiting;
     work.unconfirmed = sidecar_n_unconfirmed(s);
     work.depth_known = headroom_depth(s->headroom, &work.depth);
-    /* The latest count can have the mover's consumer after it has ended. */
+    /* The latest count can have the consumer of a pass after its mover has ended. */
     bool has_mover = s->sorting.run != NULL || s->sorting.phase == FORWARD_FORWARDING ||
-                     s->sorting.others_phase == FORWARD_MOVING;
+                     s->sorting.others_phase == FORWARD_MOVING || s->restoring.run != NULL;
     work.depth.consumers -= has_mover && work.depth.consumers > s->decision.intake_workers;
     work.short_queue = short_queue_stats(s);
     work.depth.waiting = clamped((uint64_t)work.depth.waiting + work.short_queue.depth.waiting);
