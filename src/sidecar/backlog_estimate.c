@@ -337,6 +337,9 @@ void sidecar_estimate_backlog(const struct queue *q, struct backlog_estimate *s)
     inv->piles[INVENTORY_INTAKE].oldest_at = inv->piles[INVENTORY_HERE].oldest_at =
         waits_oldest_upstream(inv->waits);
     inv->piles[INVENTORY_INTAKE].may_expire = forward_is_left(work.obstacle);
+    if (q->in_intake > 0 && work.obstacle == FORWARD_NO_WORKERS)
+        inv->piles[INVENTORY_INTAKE].n_dead =
+            fmin(inventory_n_failed_since_arrival(inv), (double)q->in_intake);
     count_running(s, q, &work);
     allow_for_intake_jobs(s, q, &work);
     describe_order(s, sidecar, &work);

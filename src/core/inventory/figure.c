@@ -83,6 +83,7 @@ static const struct {
                               "a worker may run more jobs at once than it has shown so far"},
     [FIGURE_OTHER_FAILURES] = {"other_failures",
                                "jobs may have failed of which this daemon has no record"},
+    [FIGURE_DEAD_JOBS] = {"dead_jobs", "some jobs in the intake may have failed for good"},
 };
 
 const char *figure_is_name(enum figure_is is)

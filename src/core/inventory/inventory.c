@@ -172,6 +172,16 @@ double inventory_n_piled(const struct inventory *inv, struct demand total)
     return n;
 }
 
+double inventory_n_failed_since_arrival(const struct inventory *inv)
+{
+    const struct recorded_job *latest = waits_job(inv->waits, waits_last(inv->waits)), *j;
+    double n = 0;
+    for (uint64_t number = waits_last(inv->waits); (j = waits_job(inv->waits, number)) != NULL;
+         number--)
+        n += j->state == RECORDED_FAILED && !j->has_come_back && j->ended_at >= latest->arrived_at;
+    return n;
+}
+
 /* Returns the mean duration of a recorded job's value key, or a negative number. */
 static double recorded_value_ms(struct inventory *inv, const struct recorded_job *j)
 {

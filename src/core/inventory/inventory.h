@@ -81,6 +81,7 @@ struct inventory_pile {
     mono_t oldest_at; /* MONO_NEVER if it is not known */
     bool is_sifted;   /* its short jobs have gone first, so it is unlike those that have run */
     bool may_expire;  /* its jobs */
+    double n_dead;    /* so many of them may be dead letters, which no worker runs */
     struct inventory_figures figures;
 };
 
@@ -196,6 +197,8 @@ void inventory_line_up(struct inventory *inv, const struct inventory_order *orde
 mono_t inventory_oldest_at(const struct inventory *inv);
 /* The waiting jobs that are in no kind. A few that are on their way into the daemon do not count. */
 double inventory_n_piled(const struct inventory *inv, struct demand total);
+/* The jobs that have failed since the latest one arrived. Their dead letters may be in the intake, if the daemon takes nothing there. */
+double inventory_n_failed_since_arrival(const struct inventory *inv);
 /* The mean estimate of the latest jobs that have come out of the present backlog. It is negative if those are too few. */
 double inventory_sample_ms(struct inventory *inv);
 

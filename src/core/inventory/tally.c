@@ -117,6 +117,21 @@ static void tally_kind(const struct inventory *inv, struct inventory_kind *k, st
                                                   : figure_at_least(0, n.reason);
 }
 
+/* The figures have counted `n` jobs, of which `n_dead` may not wait. If that is all of them, none may have an age. */
+static void allow_for_dead(struct inventory_figures *f, double n, double n_dead)
+{
+    if (f->waiting.is == FIGURE_RIGHT && n_dead > CLOSE * n)
+        f->waiting = figure_at_most(n, FIGURE_DEAD_JOBS);
+    else if (f->waiting.is == FIGURE_AT_LEAST)
+        f->waiting.value = fmax(f->waiting.value - n_dead, 0);
+    if (n_dead == 0 || n - n_dead >= 0.5)
+        return;
+    if (f->oldest_ms.is == FIGURE_RIGHT)
+        f->oldest_ms = figure_at_most(f->oldest_ms.value, FIGURE_DEAD_JOBS);
+    else if (f->oldest_ms.is == FIGURE_AT_LEAST)
+        f->oldest_ms.value = 0;
+}
+
 static void tally_pile(const struct inventory *inv, struct inventory_pile *p,
                        struct tally_doubts doubts)
 {
@@ -126,6 +141,7 @@ static void tally_pile(const struct inventory *inv, struct inventory_pile *p,
                                ? figure_unknown(FIGURE_UNWATCHED)
                                : age_of(inv, a, doubts.unwatched_until,
                                         doubts.is_sorting ? FIGURE_SORTING : FIGURE_NO_REASON);
+    allow_for_dead(&p->figures, p->demand.waiting, p->n_dead);
 }
 
 void tally_waiting(struct inventory *inv, struct demand total, struct tally_doubts doubts)
@@ -149,4 +165,5 @@ void tally_waiting(struct inventory *inv, struct demand total, struct tally_doub
         total.waiting >= 0.5 || inv->figures.waiting.is != FIGURE_RIGHT
             ? age_of(inv, a, doubts.unwatched_until, why_others_may_be_older(inv, doubts))
             : figure_right(-1);
+    allow_for_dead(&inv->figures, total.waiting, inv->piles[INVENTORY_INTAKE].n_dead);
 }

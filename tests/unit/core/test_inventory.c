@@ -707,6 +707,29 @@ START_TEST(durations_of_leftovers_are_no_limit_for_unseen_jobs)
 }
 END_TEST
 
+START_TEST(a_count_is_a_bound_if_the_intake_may_have_dead_jobs)
+{
+    begin();
+    forward("job", 3, AT(90));
+    waits_failed(w, 1, 100, AT(91));
+    forward("job", 1, AT(92));
+    waits_failed(w, 2, 100, AT(93));
+    waits_failed(w, 3, 100, AT(94));
+    take(AT(100));
+    ck_assert_double_eq(inventory_n_failed_since_arrival(&inv), 2);
+    (void)inventory_add_unseen(&inv, INVENTORY_INTAKE, 2);
+    inv.piles[INVENTORY_INTAKE].n_dead = 2;
+    inv.piles[INVENTORY_INTAKE].oldest_at = AT(93);
+    sum_up(with_slots(0));
+    EXPECT(inv.figures.waiting, FIGURE_AT_MOST, 2, FIGURE_DEAD_JOBS);
+    EXPECT(inv.figures.oldest_ms, FIGURE_AT_MOST, 7000, FIGURE_DEAD_JOBS);
+    (void)inventory_add_unseen(&inv, INVENTORY_INTAKE, 98);
+    sum_up(with_slots(0));
+    EXPECT_RIGHT(inv.figures.waiting, 100);
+    end();
+}
+END_TEST
+
 START_TEST(an_age_is_a_bound_if_an_older_job_may_be_out_of_sight)
 {
     begin();
@@ -782,6 +805,7 @@ Suite *suite(void)
         jobs_that_have_left_the_work_queue_wait_only_inside_a_worker,
         jobs_of_unseen_kinds_are_mean_ones_only_if_something_shows_that,
         durations_of_leftovers_are_no_limit_for_unseen_jobs,
+        a_count_is_a_bound_if_the_intake_may_have_dead_jobs,
         an_age_is_a_bound_if_an_older_job_may_be_out_of_sight,
         unreported_jobs_of_a_new_kind_run_unless_they_are_too_many_for_the_consumers,
         an_unknown_kind_takes_as_long_as_its_jobs_have_run_and_may_run_inside_a_worker,
