@@ -301,6 +301,11 @@ static void allow_for_intake_jobs(struct backlog_estimate *s, const struct queue
         waits_totals(q->wait_recorder.waits)->n_ended <= q->health_check.n_ended_then + prefetch;
     if (s->doubts.may_hide_older)
         s->doubts.n_prefetched += (double)prefetch;
+    const struct sidecar_sorting *pass = &sidecar_of(q)->sorting;
+    if (pass->ended_at != 0 && pass->n_moved > 0 && work->intake_workers > 0) {
+        s->forecast.bypassed_at = pass->ended_at;
+        s->forecast.n_bypassed = (double)minimum(prefetch, pass->n_moved);
+    }
 }
 
 static void count_running(struct backlog_estimate *s, const struct queue *q,

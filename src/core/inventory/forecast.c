@@ -371,6 +371,16 @@ static double soonest_ms(const struct finish *f, const struct inventory_kind *k)
     return fmax(limited_ms, served_in_ms(f, f->facts.all_slots, 0) + job_ms(f->inv, k).low);
 }
 
+/* For how long a slot may still be busy with jobs from the intake. They are of any kind, and have waited behind as many others. */
+static double bypassed_ms(const struct finish *f)
+{
+    if (f->facts.n_bypassed <= 0 || f->facts.all_slots <= 0 || !f->inv->knows_durations)
+        return 0;
+    double ms = f->facts.n_bypassed / f->facts.all_slots *
+                predictor_job_quantile_ms(f->inv->predictor, USUAL_TO);
+    return fmin(fmax(2 * ms - mono_to_ms(f->inv->now - f->facts.bypassed_at), 0), ms);
+}
+
 /* When this work is done, although not before `floor_ms`. */
 static struct figure_range time_for(const struct finish *f, double slots, struct figure_range work,
                                     double floor_ms)
@@ -380,7 +390,8 @@ static struct figure_range time_for(const struct finish *f, double slots, struct
                              fmax(served_in_ms(f, slots, work.high), floor_ms), work.reason,
                              work.margin};
     double n_each = (f->facts.n_uncounted + f->facts.n_unlisted) / slots + f->facts.hides_running;
-    figure_widen(&r, r.low, r.high + n_each * f->longest_ms, FIGURE_INSIDE_WORKERS);
+    figure_widen(&r, r.low, r.high + n_each * f->longest_ms + bypassed_ms(f),
+                 FIGURE_INSIDE_WORKERS);
     r.value += f->unlisted_ms / slots;
     figure_widen(&r, r.low, f->facts.pace > 0 ? r.high / f->facts.pace : HUGE_VAL,
                  FIGURE_SHARED_WORKERS);

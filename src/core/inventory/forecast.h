@@ -26,7 +26,10 @@ struct forecast_facts {
     double n_prefetched;         /* jobs inside the workers, which nothing overtakes */
     double n_uncounted;          /* further ones that may be there */
     double n_unlisted;           /* running jobs that are too young to be listed */
-    bool hides_running;          /* some workers do not tell what they run */
+    /* At that time the workers may have taken so many jobs from the intake, which the inventory lacks. */
+    mono_t bypassed_at;
+    double n_bypassed;
+    bool hides_running; /* some workers do not tell what they run */
     bool
         favours_short; /* without a known order; the shortest kind is then done long before the last */
     bool may_sort;     /* once more is known of the kinds */

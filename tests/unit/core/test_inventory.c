@@ -730,6 +730,26 @@ START_TEST(a_count_is_a_bound_if_the_intake_may_have_dead_jobs)
 }
 END_TEST
 
+START_TEST(jobs_that_workers_have_taken_from_the_intake_delay_the_others_for_a_while)
+{
+    begin();
+    teach("job", 3000, 30);
+    struct forecast_facts facts = with_slots(2);
+    facts.bypassed_at = AT(100);
+    facts.n_bypassed = 2;
+    take(AT(101));
+    add_waiting("job", 4);
+    sum_up(facts);
+    ck_assert_int_eq(inv.figures.done_in_ms.is, FIGURE_AT_MOST);
+    ck_assert_double_ge(inv.figures.done_in_ms.value, 8500);
+    take(AT(110));
+    add_waiting("job", 4);
+    sum_up(facts);
+    EXPECT_RIGHT(inv.figures.done_in_ms, 6000);
+    end();
+}
+END_TEST
+
 START_TEST(an_age_is_a_bound_if_an_older_job_may_be_out_of_sight)
 {
     begin();
@@ -806,6 +826,7 @@ Suite *suite(void)
         jobs_of_unseen_kinds_are_mean_ones_only_if_something_shows_that,
         durations_of_leftovers_are_no_limit_for_unseen_jobs,
         a_count_is_a_bound_if_the_intake_may_have_dead_jobs,
+        jobs_that_workers_have_taken_from_the_intake_delay_the_others_for_a_while,
         an_age_is_a_bound_if_an_older_job_may_be_out_of_sight,
         unreported_jobs_of_a_new_kind_run_unless_they_are_too_many_for_the_consumers,
         an_unknown_kind_takes_as_long_as_its_jobs_have_run_and_may_run_inside_a_worker,
