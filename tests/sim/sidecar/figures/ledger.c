@@ -116,8 +116,8 @@ bool ledger_is_running(const struct world *w, unsigned worker)
            w->now < begins_at + m->jobs[0]->entry.task->takes;
 }
 
-/* A job that is prefetched or a dead letter may count as waiting or not. */
-enum place { IS_QUEUED, IS_PREFETCHED, IS_DEAD_LETTER, IS_ELSEWHERE };
+/* A job that is prefetched, a dead letter or a second copy may count as waiting or not. */
+enum place { IS_QUEUED, IS_PREFETCHED, IS_DEAD_LETTER, IS_COPY, IS_ELSEWHERE };
 
 static enum place place_in_rabbitmq(const struct world *w, unsigned job)
 {
@@ -151,6 +151,22 @@ static void count_job(const struct world *w, unsigned job, enum place place, enu
     t->oldest[row].least = fmax(t->oldest[row].least, seconds(w->now - entered_at(w, job)));
 }
 
+/* A connection that is lost between a publish and its ack leaves the job twice, and the workers run both. The second copy may count as
+ * waiting or not. */
+static void count_copies(const struct world *w, const enum place places[STORY_JOBS],
+                         struct truths *t)
+{
+    bool is_met[STORY_JOBS] = {0};
+    for (const struct entry *e = w->work->ready; e < w->work->ready + w->work->n_ready; e++) {
+        unsigned job = (unsigned)(e->task - w->tasks);
+        if (is_met[job] || places[job] == IS_ELSEWHERE || places[job] == IS_PREFETCHED) {
+            count_job(w, job, IS_COPY, ROW_ALL, t);
+            count_job(w, job, IS_COPY, row_of(e->task), t);
+        }
+        is_met[job] = true;
+    }
+}
+
 static struct truths take_sample(const struct world *w, const enum place places[STORY_JOBS])
 {
     struct truths t = {0};
@@ -160,6 +176,7 @@ static struct truths take_sample(const struct world *w, const enum place places[
         count_job(w, i, places[i], ROW_ALL, &t);
         count_job(w, i, places[i], row_of(&w->tasks[i]), &t);
     }
+    count_copies(w, places, &t);
     for (unsigned k = 0; k < MAX_WORKERS; k++)
         count_worker(w, k, &t);
     return t;
