@@ -125,8 +125,10 @@ class Prefetch:
         return send(tag, *arguments, **options)
 
     def make_room(self, consumer_tag: str) -> None:
-        """A task that is set aside takes up one of this consumer's places."""
-        self.consumers.note_blocked(consumer_tag, math.inf)
+        """A task that is set aside takes up one of this consumer's places. A wide one is not replaced for that, because its
+        successor would begin with a prefetch of 1, and leave a burst to the other workers."""
+        if self.consumers.limit_of(consumer_tag) - self.requeued.count(consumer_tag) < self.slots():
+            self.consumers.note_blocked(consumer_tag, math.inf)
         self.adjust_after(GATHER_S)
 
     def limit_task(self, limit: Callable[..., None], request: Any, bucket: Any, tokens: int) -> None:

@@ -34,6 +34,9 @@ class RequeuedTasks:
     def __len__(self) -> int:
         return sum(map(len, self._asides.values()))
 
+    def count(self, consumer_tag: str) -> int:
+        return sum(aside.count(consumer_tag) for aside in self._asides.values())
+
     def note_arrival(self, work: str, message: Any, now: float, is_short: bool) -> None:
         """The message must still have Harbinger's priority."""
         aside, info = self._asides[work], message.delivery_info
