@@ -83,6 +83,9 @@ static void tally_workers(struct backlog_estimate *s)
     double busy = fmin(s->total.running + s->n_busy_elsewhere, s->slots);
     s->figures = (struct backlog_estimate_figures){of_workers(s, s->total.running),
                                                    of_workers(s, s->slots), of_workers(s, busy)};
+    if (s->registry.has_freed_slots && s->total.waiting >= 0.5 &&
+        s->figures.running.is == FIGURE_RIGHT)
+        s->figures.running = figure_at_least(s->total.running, FIGURE_INSIDE_WORKERS);
     if (s->registry.is_shared && busy < s->slots && s->registry.pooled == 0)
         s->figures.busy = s->figures.slots.is == FIGURE_RIGHT
                               ? figure_at_least(busy, FIGURE_SHARED_WORKERS)

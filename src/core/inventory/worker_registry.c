@@ -345,6 +345,7 @@ static void add_load(struct worker_registry_totals *sum, const struct registered
     uint64_t n_freed = is_shared ? without(w->counts.busy, w->n_running) : 0;
     uint32_t elsewhere =
         (uint32_t)minimum(w->counts.busy_elsewhere + n_freed, slots - w->n_running);
+    sum->has_freed_slots |= w->pid == 0 && w->n_running < w->counts.busy;
     sum->elsewhere += elsewhere;
     sum->is_shared = sum->is_shared || is_shared;
     sum->pooled += w->pid != 0 ? elsewhere : 0;

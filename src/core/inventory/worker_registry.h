@@ -111,6 +111,7 @@ struct worker_registry_totals {
     bool may_have_more;    /* slots, because a worker has not told its own */
     bool hides_prefetch;   /* a worker has not told it */
     bool has_leavers;      /* RabbitMQ may still count their consumers */
+    bool has_freed_slots;  /* since the status of a worker that tells no starts */
 
     /* The slots that run none of the queue's jobs while their workers run those of other queues, and the part of them that is known to
      * be in one pool for all queues, as Celery's are. */

@@ -199,7 +199,9 @@ START_TEST(a_job_runs_until_its_report_and_does_not_wait_meanwhile)
     ck_assert_uint_eq(inv.n_overdue, 2);
     inventory_add_unreported(&inv, &(struct inventory_order){0});
     ck_assert_double_eq(forecast_own_demand(&inv).waiting, 1);
+    ck_assert(!count(AT(11), 0, 0).has_freed_slots);
     waits_finished(waits, 1, 10000, AT(11));
+    ck_assert(count(AT(11), 0, 0).has_freed_slots);
     ck_assert_uint_eq(count(AT(11), 0, 0).running, 2);
     ck_assert_uint_eq(inv.n_listed, 2);
     end();
