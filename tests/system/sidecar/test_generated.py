@@ -98,6 +98,8 @@ def compare_figures(scenario, driver, grades):
     grades += own
     found = [str(grade) for grade in own if grade.word == "wrong"]
     if found:
+        for answer in {grade.answer for grade in own if grade.word == "wrong" and grade.answer.source != "metrics"}:
+            print(f"# {answer.label}, {answer.source}:", *answer.text.split(), file=sys.stderr, flush=True)
         print(f"# the logs of {scenario}:\n{log}", file=sys.stderr, flush=True)
     return found
 
