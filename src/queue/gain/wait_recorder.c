@@ -150,6 +150,14 @@ static void add_gaps(const struct wait_recorder *m, const struct waits_record *r
     o->has_other_queues |= m->shared_at > record->whole_since;
 }
 
+/* While the workers take one queue's jobs straight from its intake, the other queues' jobs compete with jobs that the record lacks. */
+static void miss_rivals(const struct wait_recorder *m, unsigned queue, struct waits_record *record)
+{
+    for (struct recorded_job *j = record->jobs; j < record->jobs + record->n_jobs; j++)
+        j->is_missed |= j->queue != queue && j->arrived_at >= m->bypassed_from &&
+                        j->arrived_at < m->bypassed_until;
+}
+
 static int copy_records(const struct wait_recorder *m, struct gain_options *o,
                         struct waits_record *out)
 {
@@ -171,8 +179,10 @@ static int copy_records(const struct wait_recorder *m, struct gain_options *o,
             r = waits_record_add(out, &other);
         waits_record_fini(&other);
     }
-    for (size_t i = 0; i < n; i++)
+    for (size_t i = 0; r == 0 && i < n; i++) {
         add_gaps(fleet[i], out, o);
+        miss_rivals(fleet[i], (unsigned)i, out);
+    }
     return r;
 }
 
@@ -276,6 +286,10 @@ static void follow_gaps(struct wait_recorder *m, const struct wait_recorder_fact
         m->exposed_at = now;
     if (facts->is_shared)
         m->shared_at = now;
+    if (facts->is_bypassed && !m->is_bypassed)
+        m->bypassed_from = m->ticked_at;
+    if (facts->is_bypassed)
+        m->bypassed_until = now;
     if (facts->n_moved_on > m->n_moved_on)
         waits_moved_on(m->waits, m->ticked_at);
     m->n_moved_on = facts->n_moved_on;

@@ -40,6 +40,7 @@ struct wait_recorder {
     uint64_t n_unserved;                 /* the jobs that wait in the intake for a worker to come */
     /* The latest ticks at which jobs could expire unseen, and at which the workers had jobs of other queues. They are 0 without one. */
     mono_t exposed_at, shared_at;
+    mono_t bypassed_from, bypassed_until; /* the latest time in which is_bypassed held */
     uint64_t n_moved_on;
     mono_t ticked_at;
     struct list node, *all; /* the daemon's wait recorders, from its first tick on */

@@ -7,6 +7,7 @@ import pika
 
 from listed import Site, harness, publish
 from harness import equal, wait_until
+from scripted import Worker
 
 SIDECAR = {"backend": "sidecar", "proxy.listen": ""}
 REPORTS = "harbinger.reports"
@@ -254,6 +255,30 @@ def a_rollback_while_a_queue_rests_strands_no_job():
         publish(site.home, "jobs0", ["job"])
         wait_until(lambda: next(jobs)[2] == b"job", what="the job")
         equal(site.status("jobs0")["work"]["published"], 0, "forwarded jobs")
+
+
+def gain_doubts_the_jobs_that_ran_while_their_worker_took_those_of_another_queue_from_the_intake():
+    def gain():
+        _status(site, "worker", ["a", "b"])
+        return json.loads(site.daemon.http("/gain?queue=a&max_age_ms=0")[1])["queues"][0]
+
+    with Site() as site:
+        _start(site, ["a", "b"])
+        _consume(site, "b")
+        worker = site.enter_context(Worker(harness.connect(site.home.uri()).channel(), ["harbinger.work.a"]))
+        wait_until(lambda: [site.status(name)["work"]["obstacle"] for name in "ab"] == ["", "intake_workers"],
+                   what="that only one queue is forwarded")
+        _let_run(site.daemon, 1)
+        publish(site.home, "a", range(40), type="job")
+        for _ in range(40):
+            job = worker.take()
+            worker.connection.sleep(0.05)
+            worker.channel.basic_ack(job.tag)
+            report = {"id": job.properties.headers["x-harbinger-id"], "duration_ms": 50}
+            site.home.channel.basic_publish(REPORTS, "", json.dumps(report))
+        _wait_learned(site, "a", 40)
+        _consume(site, "harbinger.work.b")
+        wait_until(lambda: "could not follow them" in gain()["verdict"], what=gain)
 
 
 harness.main(globals())
