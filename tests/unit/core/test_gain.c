@@ -817,6 +817,29 @@ START_TEST(the_slow_part_of_a_split_kind_pays_and_the_left_out_jobs_are_counted)
 }
 END_TEST
 
+START_TEST(a_split_kind_has_no_slow_part_while_only_quick_values_have_come)
+{
+    struct recorded_job jobs[50];
+    struct recorded_key key = {8, "-\037report"};
+    mono_t now = BEGIN;
+    for (unsigned i = 0; i < ARRAY_SIZE(jobs); i++) {
+        unsigned ms = 260 + 40 * (i % 2);
+        now += ms * MONO_MS;
+        jobs[i] = (struct recorded_job){.arrived_at = BEGIN + i,
+                                        .ended_at = now + 100,
+                                        .duration_ms = (float)ms,
+                                        .value_hash = 1 + i % 2,
+                                        .state = RECORDED_FINISHED};
+    }
+    struct waits_record record = {jobs, ARRAY_SIZE(jobs), &key, 1, .taken_at = now + MONO_S};
+    struct gain_options o = options_for(GAIN_HARBINGER);
+    struct gain g;
+    ck_assert_int_eq(gain_compute(&record, &o, &g), 0);
+    ck_assert(g.n_kinds == 1 && g.kinds->slow.n_jobs == 0);
+    gain_fini(&g);
+}
+END_TEST
+
 /* One worker serves a burst of one kind in its order, and every fifth job is slow. The jobs before `first_valued` have no value. */
 static struct gain split_burst(unsigned first_valued, unsigned n_ended)
 {
@@ -1052,6 +1075,7 @@ Suite *suite(void)
         expired_jobs_are_counted_even_without_figures,
         any_record_gives_sound_figures,
         the_slow_part_of_a_split_kind_pays_and_the_left_out_jobs_are_counted,
+        a_split_kind_has_no_slow_part_while_only_quick_values_have_come,
         queues_with_the_same_workers_are_compared_together,
         a_flood_starves_no_other_queue_in_the_replay,
         only_the_time_that_each_queues_record_covers_is_compared,
