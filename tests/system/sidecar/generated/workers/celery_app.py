@@ -32,7 +32,7 @@ class Grower(Autoscaler):
 
 
 def send_at_once(connection, data):
-    """A process writes a large result, such as a failure's, in two parts. Celery 5.6 hangs if its shutdown begins between them."""
+    """A large result, such as a failure's, is written in two parts. Celery 5.6 hangs if its shutdown begins between them."""
     connection._send(struct.pack("!i", len(data)) + bytes(data))
 
 
