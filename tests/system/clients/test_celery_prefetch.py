@@ -231,7 +231,8 @@ def needy(number):
 
 
 def after_a_slow_failure_a_requeued_task_goes_aside_unseen_and_runs_at_its_turn():
-    """The tasks' returns count, so without their turn they would stay aside for half a minute at a time."""
+    """A quorum queue counts the tasks' returns, so each is shown once first. Without their turn they would then stay aside for
+    half a minute at a time."""
     needy = """
 app.conf.update(task_acks_late=True, worker_prefetch_multiplier=1)
 @app.task(name="needy")
@@ -241,19 +242,19 @@ def needy(number):
     time.sleep(5 * is_first)
     raise celery.exceptions.Reject(requeue=True)
 """
-    arguments = {**QUORUM, "x-delivery-limit": 8}
-    with Shop(SETTINGS + needy, celery_5_6()) as shop:
-        _declare(arguments)
-        _send(WORK, "needy", 2, job_id="a-2-0-x", priority=4)
-        _send(WORK, "note", 1, job_id="a-1-2-x")
-        with harness.connect() as connection:
-            channel = connection.channel()
-            for method, _, _ in [channel.basic_get(WORK) for _ in range(2)]:
-                channel.basic_reject(method.delivery_tag, requeue=True)
-        _wait_for_length(WORK, 3)
-        _work(shop, arguments, "--pool", "threads", "-c", "1")
-        wait_until(lambda: len(shop.notes()) >= 8, what=shop.notes)
-        equal([note.split()[0] for note in shop.notes()[:2]], ["needy0", "0"], "the first runs")
+    for arguments, first in (None, ["needy0", "0"]), ({**QUORUM, "x-delivery-limit": 8}, ["needy0", "needy1", "0"]):
+        with Shop(SETTINGS + needy, celery_5_6()) as shop:
+            _declare(arguments)
+            _send(WORK, "needy", 2, job_id="a-2-0-x", priority=4)
+            _send(WORK, "note", 1, job_id="a-1-2-x")
+            with harness.connect() as connection:
+                channel = connection.channel()
+                for method, _, _ in [channel.basic_get(WORK) for _ in range(2)]:
+                    channel.basic_reject(method.delivery_tag, requeue=True)
+            _wait_for_length(WORK, 3)
+            _work(shop, arguments, "--pool", "threads", "-c", "1")
+            wait_until(lambda: len(shop.notes()) >= 8, what=shop.notes)
+            equal([note.split()[0] for note in shop.notes()[:len(first)]], first, "the first runs")
 
 
 def a_new_consumer_leaves_room_for_the_tasks_that_run_with_a_late_ack():
