@@ -725,3 +725,14 @@ int replay_in_order(const struct replay_input *in, const struct gain_options *o,
     free(r.arrived);
     return result;
 }
+
+bool replay_has_short_workers(const struct replay_input *in, const struct gain_options *o)
+{
+    return o->measured == GAIN_FIFO ? o->short_workers.slots > 0 : in->has_kept_slots;
+}
+
+void replay_keep_calm_periods(const struct replay_input *in, const struct gain_options *o)
+{
+    if (o->is_sidecar && !replay_has_short_workers(in, o))
+        timeline_keep_calm_periods(in->timeline, in->record, in->pool.transit);
+}

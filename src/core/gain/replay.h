@@ -8,10 +8,6 @@
  * The proxy gives them equal shares of worker time, unless one claims turns (core/window/sharing.h), and Celery's package has a like rule
  * (turns.h). Other workers are taken to have a prefetch for each queue, which is the default of every library.
  *
- * In a short record, or near full load, a moment's delay can change whom a job passes. So gain.c makes up to 16 more replays, the *draws*,
- * in which the slots become free a little earlier or later. Queues that share Celery's common prefetch also take random turns there.
- * In every third draw, a slow time slows the jobs down that run in it (tempo.h).
- *
  * The sidecar's workers take jobs before they can start them. The replay keeps those in one line, in the order of their delivery, or in
  * one for each queue if the workers share their time. Their number is each worker's prefetch minus its slots, by the present statuses,
  * or by the last ones if no worker is left. A worker whose status has no prefetch is taken to hold no waiting job.
@@ -50,5 +46,11 @@ int replay_in_order(const struct replay_input *in, const struct gain_options *o,
 
 /* The setting of the reserve in this order. With the sidecar, it is the short workers' slots. */
 int replay_reserve_of(const struct gain_options *o, enum gain_order order);
+
+/* Whether Harbinger's order has short workers, be it measured or forecast. */
+bool replay_has_short_workers(const struct replay_input *in, const struct gain_options *o);
+
+/* Applies timeline_keep_calm_periods, unless the order can keep even a single job from a free worker, as the proxy and short workers can. */
+void replay_keep_calm_periods(const struct replay_input *in, const struct gain_options *o);
 
 #endif
