@@ -108,7 +108,10 @@ def plan(scenario):
     # A newcomer joins a worker that has had enough jobs to adapt its prefetch.
     routine = some(8 * slots * (scenario.meanwhile == "join"), "export")
 
-    burst = some(8 * slots, "report" if others else "export")
+    # Blockers can fill a newcomer's narrow prefetch before it has seen one fail. Its peer is wide by then, so jobs wait for the
+    # newcomer only if the burst exceeds the peer's prefetch.
+    has_wide_peer = scenario.meanwhile == "join" and scenario.prefetch == "auto" and bool(blockers)
+    burst = some(8 * slots + scenario.own_prefetch * has_wide_peer, "report" if others else "export")
     if scenario.tasks in _MIXED_IN:
         kind = _MIXED_IN[scenario.tasks]
         mixed_in = some(round(ROUND_OF_PAUSES_S / KINDS[kind].pause) * slots if KINDS[kind].pause else 2 * slots + 1, kind)
