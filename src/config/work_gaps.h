@@ -79,6 +79,10 @@ struct work_gap_words {
     const char *effect, *fix;
 };
 
+/* Whether levels are merged only because a quorum queue has two priorities on RabbitMQ 4.0 to 4.2. That is no gap, because no other
+ * replicated queue would do better. */
+bool work_has_only_two_priorities(const struct work_view *v);
+
 /* Returns the bit 1 << gap for each gap. `all_ranks` says that producers use more than the usual ranks. */
 unsigned work_queue_gaps(const struct work_view *v, bool all_ranks);
 

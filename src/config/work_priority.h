@@ -30,8 +30,8 @@
  * quorum intake's two priorities strictly, and not 2:1. In a quorum work queue on 4.0 to 4.2, or a very small work
  * queue behind a quorum intake, urgent jobs share their priority with short ones.
  *
- * In a quorum work queue on 4.0 to 4.2, the longest level gets priority 0 and all others get 5, which is the gap
- * `levels` unless `levels` is 2. RabbitMQ prefers priority 5 in two deliveries of three, and gives the third to the
+ * In a quorum work queue on 4.0 to 4.2, the longest level gets priority 0 and all others get 5.
+ * RabbitMQ prefers priority 5 in two deliveries of three, and gives the third to the
  * oldest job. Little would overtake if most jobs had priority 5, so it is rationed while long jobs wait
  * (core/pipeline/credit.h). Jobs of one kind can change their order during that time. The rationing helps in a lasting
  * overload, but little in a single burst of mostly short jobs.

@@ -77,7 +77,7 @@ def the_daemons_warnings_follow_the_version():
         v.declare(INTAKE, {**QUORUM, "x-delivery-limit": -1})
         v.declare(WORK, QUORUM)
         for version, expected in (("3.13", ["negative x-delivery-limit", "too few priorities"]),
-                                  ("4.2.5", ["too few priorities"]), ("4.3.5", [])):
+                                  ("4.2.5", []), ("4.3.5", [])):
             with LaterRabbit(harness.amqp_port(), version) as rabbit, Daemon(uri=v.uri(port=rabbit.port)) as daemon:
                 warnings = [line for line in daemon.log().splitlines()
                             if "event=topology.warning" in line or "rule=levels" in line]

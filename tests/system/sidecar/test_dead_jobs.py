@@ -35,7 +35,7 @@ def a_new_policy_gets_rejected_jobs_even_if_it_comes_while_they_wait(app):
     worker.reject(len(BODIES))
     dead = app.dead_letters(len(BODIES), worker)
     if app.daemon:
-        equal([one for one in app.daemon.status()["problems"] if "too few priorities" not in one["what"]], [])
+        equal(app.daemon.status()["problems"], [])
         assert "rule=dead-letter" not in app.daemon.log(), app.daemon.log()
     return dead
 

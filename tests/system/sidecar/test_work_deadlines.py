@@ -14,7 +14,7 @@ def _assert_healthy(app):
     problems = [problem for problem in app.daemon.status()["problems"] if problem["problem"] != "finding"]
     warnings = [line for line in app.daemon.log().splitlines() if "level=warning event=work." in line
                 and "intake_workers" not in line]
-    equal([one for one in (*problems, *warnings) if "too few priorities" not in str(one)], [])
+    equal([*problems, *warnings], [])
 
 
 def _order(arguments, properties, long_ms, is_held_back, why="could expire"):

@@ -554,6 +554,7 @@ START_TEST(levels_map_to_the_priorities_of_the_version)
     ck_assert_str_eq(levels_at(9), "2 1 0");
     given("", v4_2, quorum(), quorum());
     ck_assert_str_eq(levels_at(-1), "5 5 0");
+    ck_assert_uint_eq(gaps(), 0);
     given("", v4_3, classic(0), quorum());
     ck_assert_str_eq(levels_at(-1), "2 1 0");
     given("work:\n  priorities: [9, 4, 1]\n", v4_2, classic(0), quorum());
