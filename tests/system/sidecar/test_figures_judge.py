@@ -111,6 +111,13 @@ def a_slot_that_was_slow_between_jobs_lets_the_work_count_either_way() -> None:
     equal((truths.lag_s, truths.of("work", "jobs0", ""), truths.of("running", "jobs0", "")), (3, Range(117, 246), Range(0, 3)))
 
 
+def a_slot_is_on_its_way_to_a_job_until_the_worker_leaves() -> None:
+    stalled = [entry for entry in _mails() if not 10 <= entry.began_at < 40]
+    record = Record(CALM, stalled, [], [Event("leave", 20, 40)], [])
+    equal([Truths(record, Answer("jobs", "", now, now, "")).of("running", "jobs0", "") for now in (15, 30)],
+          [Range(0, 3), Range(0, 0)])
+
+
 def a_metric_has_its_mark_in_another_metric() -> None:
     text = ('harbinger_backlog_jobs{queue="jobs0"} 0\nharbinger_oldest_wait_seconds{queue="jobs0"} 5\n'
             'harbinger_waiting_work_seconds{queue="jobs0"} 150\nharbinger_work_expired_total{queue="jobs0"} 0\n'

@@ -17,17 +17,21 @@ class Delays:
         self._ran = sorted((entry for entry in record.own if entry.has_run), key=lambda entry: entry.began_at)
         self._could_begin_at: dict[str, float] = {}
         self._settled_by: dict[str, float] = {}
+        self._cut_short: dict[str, tuple[float, float]] = {}  # a slot was on its way to the job until the worker left
         for previous, entry in zip(sorted(self._ran, key=lambda entry: entry.ended_at), self._ran[SLOTS:]):
             since = max(previous.ended_at, entry.sent_at)
-            if since < entry.began_at and not record.lacks_worker(since, entry.began_at):
+            if record.lacks_worker(since, entry.began_at):
+                self._cut_short[entry.job.name] = since, record.has_worker_until(since)
+            elif since < entry.began_at:
                 self._could_begin_at[entry.job.name] = since
                 self._settled_by[previous.job.name] = previous.ended_at + entry.began_at - since
 
     def may_run_at(self, entry: Entry, moment: float) -> bool:
         """Whether the job runs, or its slot is on the way to it or from it."""
         name = entry.job.name
+        since, until = self._cut_short.get(name, (0, 0))
         return (self._could_begin_at.get(name, entry.began_at) <= moment < self._settled_by.get(name, entry.ended_at)
-                or entry.runs_at(moment))
+                or since <= moment < until or entry.runs_at(moment))
 
     def of(self, entry: Entry) -> float:
         """The job must have run."""

@@ -1,5 +1,6 @@
 """What a played scenario leaves for the judge. The module is pure."""
 import dataclasses
+import math
 import typing
 
 from .ledger import Entry
@@ -30,10 +31,14 @@ class Record:
     events: list[Event]
     answers: list[Answer]
 
+    def has_worker_until(self, since: float) -> float:
+        """When the worker next begins to leave. That is before `since` if it may be away then."""
+        return min((began_at for name, began_at, ended_at in self.events if name in ("leave", "outage") and since < ended_at),
+                   default=math.inf)
+
     def lacks_worker(self, since: float, until: float) -> bool:
         """Whether the worker may be away at some time in between."""
-        return any(name in ("leave", "outage") and began_at < until and since < ended_at
-                   for name, began_at, ended_at in self.events)
+        return self.has_worker_until(since) < until
 
     def events_before(self, moment: float) -> list[Event]:
         return [event for event in self.events if event.began_at < moment]
