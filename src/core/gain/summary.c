@@ -341,7 +341,8 @@ int summary_sum_up(const struct replay_input *in, const struct gain_options *o, 
     return r;
 }
 
-int summary_mean_ms(const struct replay_input *in, const struct gain_options *o, enum gain_order order, double *out)
+int summary_mean_ms(const struct replay_input *in, const struct gain_options *o,
+                    enum gain_order order, double *out)
 {
     struct summary s;
     int r = summary_init(&s, in, o);

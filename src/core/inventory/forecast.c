@@ -86,7 +86,7 @@ static double longest_ms(const struct inventory *inv)
     double ms = 0;
     FOR_EACH_KIND (k, inv)
         if (k->n_unreported > 0 || k->waiting > 0)
-            ms = fmax(ms, cost_of(inv, k).work_ms);
+            ms = fmax(ms, fmax(cost_of(inv, k).work_ms, k->longest_value_ms));
     return ms;
 }
 

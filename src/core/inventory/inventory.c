@@ -111,6 +111,7 @@ static void count_waiting(struct inventory *inv, struct inventory_kind *kind, do
     if (kind != NULL && ms >= 0 && inv->n_value_lookups <= MOST_LOOKUPS) {
         kind->estimate_ms += (ms - kind->estimate_ms) / ++kind->n_weighed;
         kind->n_valued += its_value_ms >= 0;
+        kind->longest_value_ms = fmax(kind->longest_value_ms, its_value_ms);
     }
     mono_t *oldest_at = kind != NULL ? &kind->oldest_at : &inv->piles[INVENTORY_HERE].oldest_at;
     *oldest_at = mono_min(*oldest_at, since);
@@ -431,7 +432,7 @@ static double forget_waiting(struct inventory *inv)
     double n = inv->piles[INVENTORY_HERE].demand.waiting;
     for (struct inventory_kind *k = inv->kinds; k < inv->kinds + inv->n_kinds; k++) {
         n += k->waiting;
-        k->waiting = 0;
+        k->waiting = k->longest_value_ms = 0;
         k->n_unreported = k->n_possible = k->n_expired = k->n_sure = k->n_weighed = k->n_valued = 0;
         k->last_place = 0;
         k->estimate_ms = k->own_ms;

@@ -42,6 +42,7 @@ struct inventory_kind {
     /* The mean over n_weighed of the waiting jobs, of which n_valued have a value key with a duration of its own. */
     double estimate_ms;
     uint32_t n_weighed, n_valued;
+    double longest_value_ms; /* of those n_valued */
     double n_samples,
         spread;     /* of its durations: their standard deviation is about `spread` times own_ms */
     double tail_ms; /* nearly all of them are shorter */

@@ -663,6 +663,26 @@ START_TEST(a_few_jobs_of_a_kind_with_a_wide_spread_have_only_a_bound)
 }
 END_TEST
 
+START_TEST(a_split_kind_may_end_with_its_longest_value)
+{
+    const char *kind = "report", *quick = "report\x1f\x1f~00000001",
+               *slow = "report\x1f\x1f~00000002";
+    begin();
+    teach(kind, 250, 80);
+    teach(kind, 2000, 20);
+    teach(quick, 250, 80);
+    teach(slow, 2000, 20);
+    take(AT(100));
+    add_waiting(quick, 11);
+    add_waiting(slow, 1);
+    struct forecast_facts facts = with_slots(3);
+    facts.n_unlisted = 3;
+    sum_up(facts);
+    EXPECT(inv.figures.done_in_ms, FIGURE_AT_MOST, 4750 / 3.0 + 2000, FIGURE_INSIDE_WORKERS);
+    end();
+}
+END_TEST
+
 static void leave_unseen(enum inventory_place place)
 {
     take(AT(100));
@@ -814,6 +834,7 @@ Suite *suite(void)
         workers_that_run_other_jobs_give_bounds,
         running_jobs_delay_the_waiting_ones,
         a_few_jobs_of_a_kind_with_a_wide_spread_have_only_a_bound,
+        a_split_kind_may_end_with_its_longest_value,
         a_small_kind_has_only_a_bound_if_its_jobs_may_have_just_begun,
         the_jobs_that_have_begun_are_the_first_of_their_lane,
         the_jobs_that_have_begun_may_be_the_first_of_either_queue,
