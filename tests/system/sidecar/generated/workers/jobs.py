@@ -90,6 +90,7 @@ def plan(scenario):
     """The numbers grow with the slots, so that a pool takes as long as a single slot."""
     numbers, slots, intakes = itertools.count(), scenario.slots, scenario.intakes
     first, others = intakes[:1], intakes[1:]
+    longest = "report" if others else "export"  # after a burst of reports, an export can count as short
 
     def some(count, kind, queues=first):
         return [Job(f"{kind}{next(numbers)}", kind, queue) for queue in itertools.islice(itertools.cycle(queues), count)]
@@ -111,7 +112,7 @@ def plan(scenario):
     # Blockers can fill a newcomer's narrow prefetch before it has seen one fail. Its peer is wide by then, so jobs wait for the
     # newcomer only if the burst exceeds the peer's prefetch.
     has_wide_peer = scenario.meanwhile == "join" and scenario.prefetch == "auto" and bool(blockers)
-    burst = some(8 * slots + scenario.own_prefetch * has_wide_peer, "report" if others else "export")
+    burst = some(8 * slots + scenario.own_prefetch * has_wide_peer, longest)
     if scenario.tasks in _MIXED_IN:
         kind = _MIXED_IN[scenario.tasks]
         mixed_in = some(round(ROUND_OF_PAUSES_S / KINDS[kind].pause) * slots if KINDS[kind].pause else 2 * slots + 1, kind)
@@ -125,4 +126,4 @@ def plan(scenario):
     has_short_worker = scenario.meanwhile == "short-worker"
     return Plan(waiting, long_ones, short_ones, routine, blockers, burst, flood,
                 texts=some(is_sick, "text"), trickle=some(N_TRICKLING * is_sick, "mail"),
-                occupying=some(2 * slots * has_short_worker, "export", intakes), urgent=some(N_URGENT * has_short_worker, "mail"))
+                occupying=some(2 * slots * has_short_worker, longest, intakes), urgent=some(N_URGENT * has_short_worker, "mail"))
