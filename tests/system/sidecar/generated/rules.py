@@ -71,6 +71,11 @@ def bars_short_queue(definition):
     return "max-length" in definition or definition.get("message-ttl", LONG_TTL_MS) <= SHORT_TTL_MS
 
 
+def limit_overtaking(scenario, version):
+    """Whether a requeued job could use up its deliveries, so that jobs overtake only in a short backlog, as harbingerd(8) says."""
+    return version < (4, 3) and {"delivery-limit", "dead-letter-exchange"} <= set(settings(scenario, False)["argument"])
+
+
 def allow_short_queue(scenario, is_changed):
     """Whether no rule has barred it so far. A rule that is gone can live on in the work queue's arguments, or as a caution."""
     definitions = [one for when in {False, is_changed} for one in settings(scenario, when).values()]

@@ -80,7 +80,7 @@ class ShortRun(Run):
         print(f"# {self.scenario}: {n_waiting} jobs wait in the short queue", file=sys.stderr, flush=True)
         if rules.bars_short_queue(self.rules_in_force()):
             equal((self.is_short, n_waiting), (False, 0), "the short role and its jobs, which a rule bars")
-        elif is_allowed:
+        elif is_allowed and not rules.limit_overtaking(self.scenario, harness.rabbitmq_version()):
             planned = jobs.backlog(self.scenario, is_first)
             n_due = 0 if any(job.expires_soon for job in planned) else sum(job.suits_short_worker for job in planned)
             assert 2 * n_waiting >= n_due, f"the short queue has {n_waiting} of {n_due} short jobs: {self.work_status()}"
