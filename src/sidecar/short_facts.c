@@ -55,8 +55,8 @@ struct short_facts short_queue_gather_facts(const struct sidecar *s, mono_t now)
     struct queue_depth_value depth = short_queue_depth(s), unused;
     struct short_limit limit = q->jobs != NULL ? q->jobs->facts.limit : (struct short_limit){0};
     struct short_facts f = {
-        .workers = {q->roles.only_short.consumers, q->roles.only_short.n_slow,
-                    q->roles.others.workers > 0},
+        .workers = {q->roles.only_short.consumers, q->roles.is_short.consumers,
+                    q->roles.only_short.n_slow, q->roles.others.workers > 0},
         .is_shadow = conf->mode == CONF_MODE_SHADOW,
         .predicts = conf->mode == CONF_MODE_PREDICTIVE && conf->policy == CONF_POLICY_SEPT,
         .may_declare = conf->amqp.topology == CONF_TOPOLOGY_DECLARE,

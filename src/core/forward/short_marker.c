@@ -100,10 +100,12 @@ static uint32_t count_lingering(struct short_marker *m, const struct short_facts
     return !intake->is_classic && now < m->lingers_until ? f->workers.consumers : 0;
 }
 
-/* Such a cancelled consumer of the work queue must not pass for an ordinary worker either. */
+/* Such a cancelled consumer of the work queue must not pass for an ordinary worker either. A short worker that has died stays listed in
+ * its role, and is not in the work queue. But once the marker is closed, such a status may just be late. */
 static bool seems_alone(const struct short_facts *f, const struct forward_work *work)
 {
-    uint64_t n_short = without(f->workers.consumers, f->consumers);
+    uint64_t n_away = maximum(f->consumers, f->marker_is_open ? f->workers.n_in_role : 0);
+    uint64_t n_short = without(f->workers.consumers, n_away);
     if (!work->is_classic && !f->workers.has_others)
         n_short += minimum(f->workers.n_slow, f->consumers);
     return work->consumers <= n_short;

@@ -49,6 +49,7 @@ enum { SHORT_N_BLOCKERS = SHORT_LEARNING + 1 };
 /* What the workers' statuses say. */
 struct short_workers {
     uint32_t consumers; /* of the short workers, in either role */
+    uint32_t n_in_role; /* those of them that are in the short role */
     uint32_t n_slow;    /* their jobs that have run for a second */
     bool has_others;    /* an ordinary worker is listed; one that rests may not be */
 };

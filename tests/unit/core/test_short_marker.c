@@ -129,6 +129,23 @@ START_TEST(short_workers_do_not_pass_for_others)
 }
 END_TEST
 
+START_TEST(a_dead_short_worker_does_not_hide_the_only_other_one)
+{
+    begin();
+    facts.workers.consumers = facts.workers.n_in_role = 2;
+    forwarding.work.consumers = 1;
+    pass(15);
+    ck_assert(latest.sends);
+    forwarding.work.consumers = 0;
+    pass(3);
+    ck_assert_int_eq(latest.blocker, SHORT_ALONE);
+    facts.consumers = 0;
+    forwarding.work.consumers = 1; /* the live one, whose status is late */
+    pass(3);
+    ck_assert_int_eq(latest.blocker, SHORT_ALONE);
+}
+END_TEST
+
 START_TEST(jobs_without_a_consumer_are_moved_on_in_any_mode)
 {
     begin();
@@ -225,6 +242,7 @@ Suite *suite(void)
                                   a_job_with_a_short_life_closes_it_for_five_minutes,
                                   it_stays_open_for_a_successor,
                                   short_workers_do_not_pass_for_others,
+                                  a_dead_short_worker_does_not_hide_the_only_other_one,
                                   jobs_without_a_consumer_are_moved_on_in_any_mode,
                                   a_rollback_and_a_stop_do_not_wait,
                                   a_new_consumer_of_left_jobs_may_be_a_mover,
