@@ -12,7 +12,7 @@ DELAY = "kept.delay"  # the queue of the retry loop
 JOBS_IN_BACKLOG = 24
 LONG_JOB = 2  # a pass is to put it behind the others
 FIRST_LARGE_JOB, LARGE_BYTES = 9, 12_000_000  # a mover has seen only small ones when it gets there
-MOST_ATTEMPTS = 45  # of a job that always fails; two rounds at RabbitMQ's default delivery limit have 42
+MOST_ATTEMPTS = 60  # of a job that always fails; Comparison.most_deliveries allows 53 at most
 
 PROPERTIES = ("content_type", "delivery_mode", "priority", "correlation_id", "reply_to", "expiration", "message_id", "type",
               "user_id", "app_id")
