@@ -72,7 +72,7 @@ def bars_short_queue(definition):
 
 
 def limit_overtaking(scenario, version):
-    """Whether a requeued job could use up its deliveries, so that jobs overtake only in a short backlog, as harbingerd(8) says."""
+    """Whether a requeued job could use up its deliveries, so that jobs overtake only in a short backlog."""
     return version < (4, 3) and {"delivery-limit", "dead-letter-exchange"} <= set(settings(scenario, False)["argument"])
 
 
