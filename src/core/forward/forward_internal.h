@@ -13,7 +13,8 @@ static inline mono_t forward_jitter(struct forward *state)
 /* consumers.c */
 
 /* The obstacle that makes a forwarded job less safe than one in the intake, or FORWARD_NO_OBSTACLE. */
-enum forward_obstacle forward_risk(const struct forward_facts *f);
+enum forward_obstacle forward_risk(const struct forward_consumers *c,
+                                   const struct forward_facts *f);
 /* Updates state->consumers. */
 void forward_follow_consumers(struct forward *state, const struct forward_facts *f, mono_t now);
 /* As `diverts` in struct forward_decision. Call it after forward_follow_consumers. */

@@ -17,15 +17,16 @@
 /* Without a subscription only a count shows a new job, for which an autoscaler may be waiting. */
 enum { MORE_OFTEN_UNSUBSCRIBED = 4 };
 
-static struct forward_counts counts_of(const struct forward_facts *f)
+static struct forward_counts counts_of(const struct forward_consumers *c,
+                                       const struct forward_facts *f)
 {
     return (struct forward_counts){f->intake.consumers, f->work.consumers, f->replicas.consumers,
-                                   f->n_listed_workers, forward_risk(f)};
+                                   f->n_listed_workers, forward_risk(c, f)};
 }
 
 static bool is_empty(const struct forward_facts *f)
 {
-    return f->intake.ready == 0 && !f->intake.has_unacked && f->work.is_known &&
+    return f->intake.ready == 0 && f->intake.n_unacked == 0 && f->work.is_known &&
            f->work.ready == 0 && f->work.n_unseen == 0;
 }
 
@@ -45,7 +46,7 @@ void forward_decide_backoff(struct forward *state, const struct forward_facts *f
                             struct forward_decision *d)
 {
     struct forward_backoff *r = &state->backoff;
-    struct forward_counts counts = counts_of(f);
+    struct forward_counts counts = counts_of(&state->consumers, f);
     if (!may_back_off(f, d) || state->consumers.differs_since != 0 ||
         forward_deducts_too_long(&state->consumers, now) ||
         memcmp(&counts, &r->counts, sizeof counts) != 0)

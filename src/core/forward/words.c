@@ -56,6 +56,9 @@ static const char *why(enum forward_obstacle obstacle, const struct forward_subj
     case FORWARD_DROP_HEAD:
         return "the queue has a length limit with drop-head, and forwarded jobs would run in place "
                "of newer ones";
+    case FORWARD_LENGTH_LIMIT:
+        return "the quorum work queue has a length limit below 100, or too low for the backlog, "
+               "so a job that fails could get both queues' deliveries";
     case FORWARD_OLD_BACKLOG:
         return "jobs that can expire have waited in the queue, and forwarding would start their "
                "time again";
@@ -103,6 +106,10 @@ void forward_words(enum forward_obstacle obstacle, const struct forward_subject 
             "Messenger does, cannot join the sidecar: use the proxy for it";
     else if (obstacle == FORWARD_DROP_HEAD)
         fix = "set overflow to reject-publish, or remove the limit, or use the proxy";
+    else if (obstacle == FORWARD_LENGTH_LIMIT)
+        fix = "raise the limit and replace the work queue, or use the proxy. With a limit of 100 "
+              "or more, Harbinger also resumes "
+              "when the backlog has fallen to half of it";
     else if (obstacle == FORWARD_OLD_BACKLOG)
         fix = "wait until the workers have emptied the queue";
     else if (obstacle == FORWARD_SINGLE_ACTIVE)

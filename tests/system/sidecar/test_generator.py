@@ -161,16 +161,6 @@ def a_job_that_always_fails_gets_more_deliveries_only_up_to_a_whole_round():
     assert _of_many(raised, _ran("poison", 16, n_ends=1), _ran("poison", 25, n_ends=1))
 
 
-def a_full_work_queue_adds_only_the_runs_that_came_straight_from_the_intake():
-    def findings(n_direct, n_forwarded):
-        fate = _ran("poison", n_direct + n_forwarded, n_ends=1)
-        fate.views = [{}] * n_direct + [{"header x-harbinger-id": "a-1-0-x"}] * n_forwarded
-        return _of_many(CALM._replace(rule="delivery-limit", second_rule="reject-publish"), _ran("poison", 12, n_ends=1), fate)
-
-    equal(findings(2, 12), [])
-    assert findings(0, 13) and findings(2, 13) and findings(13, 12)
-
-
 def a_kill_repeats_only_the_jobs_in_flight_and_each_once():
     def findings(n_repeated, n_runs=2):
         killed = CALM._replace(meanwhile="kill")

@@ -289,6 +289,30 @@ def a_quorum_queue_is_left_alone_on_rabbitmq_3():
         equal((worker.take().queue, daemon.status()["intake"]["received"]), (INTAKE, 0))
 
 
+def a_quorum_queue_with_a_low_length_limit_is_left_alone():
+    _needs_rabbitmq_4()
+    with Application(kind=QUORUM) as app:
+        app.declare_intake({"x-max-length": 99, "x-overflow": "reject-publish"})
+        daemon = app.start_daemon()
+        worker = app.start_worker(obstacle="length_limit")
+        _enqueue(app, "job")
+        equal((worker.take().queue, daemon.status()["intake"]["received"]), (INTAKE, 0))
+
+
+def a_backlog_that_overfills_a_quorum_work_queue_is_left_to_the_workers():
+    _needs_rabbitmq_4()
+    with Application(kind=QUORUM) as app:
+        app.declare_intake({"x-max-length": 100, "x-overflow": "reject-publish"})
+        app.start_daemon({"mode": "shadow"})
+        worker = app.start_worker()
+        _enqueue(app, *range(90))
+        app.v.wait_depth(INTAKE, 0)
+        _enqueue(app, *range(90, 150))
+        app.await_obstacle("length_limit")
+        equal(sorted(map(int, worker.work(150))), list(range(150)))
+        app.await_obstacle("")
+
+
 def workers_that_have_not_moved_keep_their_jobs():
     for kind in forwarded_kinds():
         with Application() as app:

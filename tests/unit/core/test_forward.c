@@ -620,7 +620,8 @@ START_TEST(a_returned_job_that_fills_the_work_queue_ends_the_subscription)
     r.facts.work.limit = 5;
     r.facts.work.ready = 3;
     r.facts.work.n_unseen = 1;
-    r.facts.intake.has_unacked = r.facts.intake.has_returned = r.facts.intake.is_saturated = true;
+    r.facts.intake.n_unacked = 1;
+    r.facts.intake.has_returned = r.facts.intake.is_saturated = true;
     struct replica fresh = r, waiting = r, receiving = r;
     fresh.facts.intake.has_returned = false;
     waiting.facts.intake.has_waiting = true;
@@ -670,10 +671,11 @@ START_TEST(a_lost_subscription_waits_for_a_probe_and_for_room)
 {
     struct replica r = forwarding_to(1);
     r.facts.work.limit = r.facts.work.ready = 5;
-    r.facts.intake.has_unacked = true;
+    r.facts.intake.n_unacked = 1;
     count(&r);
     ck_assert(forwards_all(&r) && r.d.min_prefetch == 1);
-    r.facts.intake.has_unacked = r.facts.intake.is_subscribed = false;
+    r.facts.intake.n_unacked = 0;
+    r.facts.intake.is_subscribed = false;
     count(&r);
     ck_assert(r.d.obstacle == FORWARD_FULL && r.d.is_frozen);
     r.facts.work.ready -= 2;
@@ -690,9 +692,11 @@ START_TEST(a_work_queue_that_others_fill_further_has_room_once_it_shrinks)
 {
     struct replica r = forwarding_to(1);
     r.facts.work.ready = 5;
-    r.facts.intake.has_unacked = r.facts.publishing.is_failing = true;
+    r.facts.intake.n_unacked = 1;
+    r.facts.publishing.is_failing = true;
     count(&r);
-    r.facts.intake.has_unacked = r.facts.publishing.is_failing = false;
+    r.facts.intake.n_unacked = 0;
+    r.facts.publishing.is_failing = false;
     r.facts.intake.is_subscribed = false;
     r.facts.work.ready = 100;
     count(&r);
@@ -793,6 +797,41 @@ START_TEST(a_queue_that_drops_its_head_is_left_alone_unless_a_worker_would_starv
     ck_assert(is_stopped_by(&r, FORWARD_DROP_HEAD) && r.n_stops == 0);
     set_consumers(&r, 0, 2);
     pass(&r, 5);
+    ck_assert(forwards_all(&r));
+}
+END_TEST
+
+START_TEST(a_small_quorum_work_queue_gets_jobs_only_for_its_own_workers)
+{
+    struct replica r = replica_with(2, 2);
+    r.facts.work.limits_deliveries = r.facts.work.is_small = true;
+    pass(&r, 3);
+    ck_assert(is_stopped_by(&r, FORWARD_LENGTH_LIMIT) && r.n_stops == 0);
+    set_consumers(&r, 0, 2);
+    pass(&r, 5);
+    ck_assert(forwards_all(&r));
+}
+END_TEST
+
+START_TEST(a_backlog_beyond_a_quorum_work_queue_is_left_until_it_fills_only_half)
+{
+    struct replica r = forwarding_to(2);
+    r.facts.work.limit = 1000;
+    r.facts.work.ready = 900;
+    r.facts.intake.ready = 100;
+    r.facts.intake.n_unacked = 1;
+    struct replica without_delivery_limit = r;
+    pass(&without_delivery_limit, 2);
+    ck_assert_int_eq(without_delivery_limit.d.obstacle, FORWARD_NO_OBSTACLE);
+
+    r.facts.work.limits_deliveries = true;
+    pass(&r, 2);
+    ck_assert(is_stopped_by(&r, FORWARD_LENGTH_LIMIT));
+    r.facts.work.ready = 400;
+    pass(&r, 10);
+    ck_assert(is_stopped_by(&r, FORWARD_LENGTH_LIMIT));
+    r.facts.intake.n_unacked = 0;
+    pass(&r, 4);
     ck_assert(forwards_all(&r));
 }
 END_TEST
@@ -1013,7 +1052,8 @@ static struct replica backed_off(void)
 
 static void take_job(struct replica *r)
 {
-    r->facts.intake.has_unacked = r->facts.intake.has_waiting = true;
+    r->facts.intake.n_unacked = 1;
+    r->facts.intake.has_waiting = true;
     r->facts.has_new_count = false;
     r->d = forward_step(&r->state, &r->facts, r->now);
     ck_assert(r->d.awaits_count && r->d.backoff_for == 0);
@@ -1110,6 +1150,8 @@ Suite *suite(void)
         the_detour_ends_before_the_first_job_is_forwarded_again,
         a_work_queue_without_priorities_gets_jobs_only_for_its_own_workers,
         a_queue_that_drops_its_head_is_left_alone_unless_a_worker_would_starve,
+        a_small_quorum_work_queue_gets_jobs_only_for_its_own_workers,
+        a_backlog_beyond_a_quorum_work_queue_is_left_until_it_fills_only_half,
         an_unheard_replica_does_not_leave_workers_idle_under_drop_head,
         one_count_does_not_open_a_work_queue_that_drops_jobs,
         nothing_is_forwarded_until_the_policies_are_known,

@@ -91,11 +91,11 @@ END_TEST
 START_TEST(no_job_is_moved_before_all_that_were_taken_are_forwarded)
 {
     struct replica r = with_misplaced_jobs();
-    r.facts.intake.has_unacked = true;
+    r.facts.intake.n_unacked = 1;
     run(&r, 2);
     ck_assert(r.d.limit == 0 && r.d.finishes && r.d.publishes && !r.d.requeues);
     ck_assert(r.d.obstacle == FORWARD_NO_OBSTACLE && !r.d.pass.moves);
-    r.facts.intake.has_unacked = false;
+    r.facts.intake.n_unacked = 0;
     count(&r);
     ck_assert(r.d.pass.moves && r.d.limit == 0);
     count(&r);

@@ -8,7 +8,7 @@ import typing
 
 from . import rules
 from .jobs import SHORT, WORK, Backlog, Fate
-from .scenarios import LENGTH_RULES, SHORT_EVENTS, Scenario
+from .scenarios import SHORT_EVENTS, Scenario
 
 HELD_JOBS = 1  # beside the running one, by the package's second consumer
 MOST_LOST_DELIVERIES = 2  # of a job that a daemon or a worker holds at its end; a backlog has up to two such events
@@ -68,25 +68,23 @@ class Comparison:
         """Of one job."""
         return 1 + self.scenario.has_rule("at-least-once")
 
-    def most_deliveries(self, fate, n_plain):
+    def most_deliveries(self, n_plain):
         """Of a job that always fails, and gets `n_plain` on plain RabbitMQ. It goes round the work queue until it has had as
         many. That is the same number if both queues have the same limit. A worker that takes the returning job from the intake
-        cannot charge it for those rounds. While the work queue is full, a worker can take the job before the daemon does, and
-        only those runs are added."""
+        cannot charge it for those rounds."""
         in_rounds = max(math.ceil(n_plain / (limit + 1)) * (limit + 1) for limit in rules.delivery_limits(self.scenario))
-        n_direct = min(fate.n_unforwarded_runs, n_plain) * self.scenario.has_rule(*LENGTH_RULES)
-        return in_rounds + (n_plain if self.workers_may_read_intake else n_direct)
+        return in_rounds + n_plain * self.workers_may_read_intake
 
-    def most_runs(self, fate):
-        if fate.conduct == "poison":
-            fates = (one for backlog in filter(None, (self.plain, self.unchanged)) for one in backlog.fates.values())
-            return self.most_deliveries(fate, max(one.n_runs for one in fates) or max(rules.delivery_limits(self.scenario)) + 1)
-        return 2 if fate.conduct in ("requeue", "crash", "retry") else 1
+    def most_runs(self, conduct):
+        if conduct == "poison":
+            fates = (fate for backlog in filter(None, (self.plain, self.unchanged)) for fate in backlog.fates.values())
+            return self.most_deliveries(max(fate.n_runs for fate in fates) or max(rules.delivery_limits(self.scenario)) + 1)
+        return 2 if conduct in ("requeue", "crash", "retry") else 1
 
     def is_within_bounds(self, fate):
         """Whether a job could run, be acked and be dead-lettered so often on plain RabbitMQ."""
         most_ends = 1 if fate.n_acks and fate.conduct == "republish" else 0 if fate.n_acks else self.most_dead_letters
-        return fate.n_runs <= self.most_runs(fate) and fate.n_acks <= 1 and len(fate.ends) <= most_ends
+        return fate.n_runs <= self.most_runs(fate.conduct) and fate.n_acks <= 1 and len(fate.ends) <= most_ends
 
     def ends_as_dead(self, fate):
         return not fate.n_acks and set(fate.ends) <= self.dead_ends and self.is_within_bounds(fate)

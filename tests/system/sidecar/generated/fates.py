@@ -54,7 +54,7 @@ def changed_policies(c, d):
 
 
 def delivery_limit(c, d):
-    return (d.plain.conduct == "poison" and d.plain.n_runs < d.sidecar.n_runs <= c.most_deliveries(d.sidecar, d.plain.n_runs)
+    return (d.plain.conduct == "poison" and d.plain.n_runs < d.sidecar.n_runs <= c.most_deliveries(d.plain.n_runs)
             and _ends_alike(d) and c.is_within_bounds(d.sidecar))
 
 

@@ -58,10 +58,6 @@ class Fate:
         return len(self.views)
 
     @property
-    def n_unforwarded_runs(self):
-        return sum("header x-harbinger-id" not in view for view in self.views)
-
-    @property
     def ends(self):
         return sorted(end for end, _ in self.copies)
 

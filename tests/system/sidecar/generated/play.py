@@ -85,7 +85,11 @@ class Run(Broker):
 
     def must_step_aside(self, obstacle):
         """No fix within the scenario's rules removes the obstacle. A quorum queue treats reject-publish-dlx as drop-head."""
-        overflows = ["drop-head"] + ["reject-publish-dlx"] * (self.scenario.queue == "quorum")
+        is_quorum = self.scenario.queue == "quorum"
+        if obstacle == "length_limit":
+            limits = [one["max-length"] for one in (self.rules_in_force(), self.policy_of(WORK)) if "max-length" in one]
+            return is_quorum and any(limit < jobs.JOBS_IN_BACKLOG for limit in limits)
+        overflows = ["drop-head"] + ["reject-publish-dlx"] * is_quorum
         return self.cannot_gain or (obstacle == "drop_head" and self.scenario.has_rule(*overflows))
 
     def _policy_seen(self, queue):
