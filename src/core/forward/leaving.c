@@ -22,6 +22,9 @@
 /* A count that was under way at a requeue may have missed those jobs. */
 #define REQUEUED_WITHIN (1 * MONO_S)
 
+/* A count that crosses the sidecar's own subscription hides a worker of the intake until the next one. */
+#define RECOUNTED_WITHIN (1500 * MONO_MS)
+
 enum { NEGLIGIBLE_PART = 100 };
 
 /* ---- a backlog that has waited ---- */
@@ -73,15 +76,20 @@ static mono_t safe_life(const struct forward_leaving *l, const struct forward_fa
 
 /* ---- the decision ---- */
 
+static void follow_workers(struct forward *state, const struct forward_facts *f, mono_t now)
+{
+    uint32_t n = state->consumers.intake_workers;
+    if (n > 0 && n >= f->work.consumers - f->backlog.is_moving)
+        state->leaving.reachable_until = now + RECOUNTED_WITHIN;
+}
+
 /* A worker of only the work queue would starve. A replica that has met an old job has ruled that out, and its cancelled consumers may
  * still be announced, which hides as many workers. */
-static bool may_leave(const struct forward *state, const struct forward_facts *f)
+static bool may_leave(const struct forward *state, const struct forward_facts *f, mono_t now)
 {
-    const struct forward_consumers *c = &state->consumers;
     bool is_told = f->replicas.any_has_met_old_job && state->leaving.met_at == 0;
-    bool all_reach_intake =
-        c->intake_workers > 0 && c->intake_workers >= f->work.consumers - f->backlog.is_moving;
-    return c->verdict == FORWARD_NO_OBSTACLE && (all_reach_intake || is_told);
+    return state->consumers.verdict == FORWARD_NO_OBSTACLE &&
+           (now < state->leaving.reachable_until || is_told);
 }
 
 enum forward_obstacle forward_decide_leaving(struct forward *state, const struct forward_facts *f,
@@ -89,7 +97,8 @@ enum forward_obstacle forward_decide_leaving(struct forward *state, const struct
 {
     struct forward_leaving *l = &state->leaving;
     follow_intake(state, f, now);
-    if (!may_leave(state, f))
+    follow_workers(state, f, now);
+    if (!may_leave(state, f, now))
         return FORWARD_NO_OBSTACLE;
     bool would_overtake = f->backlog.has_deadlines && f->work.ready > 0;
     mono_t life = would_overtake ? 0 : safe_life(l, f);

@@ -161,6 +161,19 @@ START_TEST(a_first_count_of_0_does_not_vouch_for_redelivered_jobs)
 }
 END_TEST
 
+/* RabbitMQ has answered before the subscription, which the daemon already deducts. */
+START_TEST(a_count_that_crosses_the_subscription_does_not_let_old_jobs_pass)
+{
+    struct replica r = replica_with((struct forward_backlog){0}, 10);
+    pass(&r, 1);
+    r.intake_workers = 1;
+    pass(&r, 1);
+    ck_assert(forwards(&r) && r.d.safe_life == MONO_NEVER);
+    pass(&r, 1);
+    ck_assert(forwards(&r) && r.d.safe_life == 0);
+}
+END_TEST
+
 Suite *suite(void)
 {
     const TTest *const tests[] = {
@@ -172,6 +185,7 @@ Suite *suite(void)
         no_job_is_taken_from_a_backlog_in_which_another_replica_has_met_an_old_one,
         a_new_replica_is_not_misled_by_one_that_has_just_met_an_old_job,
         a_first_count_of_0_does_not_vouch_for_redelivered_jobs,
+        a_count_that_crosses_the_subscription_does_not_let_old_jobs_pass,
         NULL};
     return suite_of("leaving", tests);
 }
