@@ -52,6 +52,10 @@ static void follow_intake(struct forward *state, const struct forward_facts *f, 
         l->met_at = now;
         l->waited = l->waited > 0 ? l->waited : MONO_NEVER;
     }
+    /* The intake has only seemed empty, because another replica had taken the old jobs. */
+    if (f->replicas.any_has_met_old_job && now - l->first_clear_at < REQUEUED_WITHIN &&
+        f->intake.ready > 0)
+        l->waited = MONO_NEVER;
     if (is_found_empty(l, f, now) || (is_attended(state, f) && l->waited == 0)) {
         l->first_clear_at = l->clear_at == 0 ? now : l->first_clear_at;
         l->clear_at = now;
