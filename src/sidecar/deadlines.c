@@ -5,6 +5,8 @@
 #include "queue/intake/message_job.h"
 #include "sidecar/sidecar_internal.h"
 
+#include <math.h>
+
 /* A queue whose backlog hovers at the bound would otherwise fill the log. */
 #define LOGS_EVERY (600 * MONO_S)
 
@@ -30,7 +32,7 @@ void sidecar_gather_deadlines(const struct sidecar *s, struct forward_backlog *b
     b->has_ttl = b->ttl != MONO_NEVER;
     b->longest_ms = o->longest_ms;
     b->has_deadlines = deadlines_are_pending(&o->rule, now) || !s->decision.pass.has_counted;
-    b->is_tight = deadlines_are_surely_tight(&o->rule, now);
+    b->is_tight = deadlines_are_surely_tight(&o->rule, HUGE_VAL, now);
     struct queue_depth_value depth = {0};
     (void)headroom_depth(s->headroom, &depth);
     b->is_exposed = deadlines_are_exposed(&o->rule, depth.waiting + headroom_unseen(s->headroom),

@@ -36,12 +36,22 @@ void short_queue_compare_rules(struct sidecar *s)
         q->knows_rules ? short_queue_difference(v->work, &facts) : (struct short_difference){0};
 }
 
+/* A replica that has forwarded few long jobs learns late that its jobs have started, so the operator is told only what the count confirms. */
+static double most_waiting_ms(const struct sidecar *s)
+{
+    struct queue_depth_value depth;
+    if (!sidecar_depth(s, &depth) || s->deadlines.longest_ms == 0)
+        return HUGE_VAL;
+    return (double)(depth.waiting + sidecar_n_unseen(s)) * s->deadlines.longest_ms;
+}
+
 static void gather_deadlines(const struct sidecar *s, struct short_facts *f, mono_t now)
 {
     const struct short_queue *q = s->short_queue;
     const struct deadlines *rule = &s->deadlines.rule;
     bool are_pending = deadlines_are_pending(rule, now), are_unseen = deadlines_are_unseen(rule);
-    f->is_tight = are_pending && !are_unseen && deadlines_are_surely_tight(rule, now);
+    f->is_tight =
+        are_pending && !are_unseen && deadlines_are_surely_tight(rule, most_waiting_ms(s), now);
     f->has_unknown_jobs = are_unseen || (are_pending && deadlines_are_tight(rule, now));
     f->has_met_short_life = q->has_met_short_life;
     if (q->jobs != NULL && !short_jobs_lives_long_enough(q->jobs, rule->facts.queue_ttl))

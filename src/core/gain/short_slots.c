@@ -3,6 +3,7 @@
 #include "base/num.h"
 #include "core/pipeline/short_jobs.h"
 
+#include <math.h>
 #include <stdlib.h>
 
 #define REVIEWS_EVERY (1 * MONO_S) /* the daemon's tick */
@@ -64,9 +65,10 @@ bool short_slots_want(struct short_slots *s, const struct job *job,
     f->work_ready = clamped(others.n_ready);
     f->other_slow = others.n_slow;
     pipeline_decide(s->pipeline, job, now, &decision);
-    s->has_met_deadline |=
-        decision.is_hurried || !short_jobs_lives_long_enough(s->jobs, job->lives_for) ||
-        (deadlines_are_pending(deadlines, now) && deadlines_are_surely_tight(deadlines, now));
+    s->has_met_deadline |= decision.is_hurried ||
+                           !short_jobs_lives_long_enough(s->jobs, job->lives_for) ||
+                           (deadlines_are_pending(deadlines, now) &&
+                            deadlines_are_surely_tight(deadlines, HUGE_VAL, now));
     return decision.place == SHORT_IN_SHORT_QUEUE;
 }
 

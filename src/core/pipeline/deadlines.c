@@ -227,9 +227,12 @@ bool deadlines_are_tight(const struct deadlines *d, mono_t now)
     return is_tight(d, &all, now);
 }
 
-bool deadlines_are_surely_tight(const struct deadlines *d, mono_t now)
+bool deadlines_are_surely_tight(const struct deadlines *d, double most_work_ms, mono_t now)
 {
     struct deadlines_stretch all = sum_of(d, now);
+    double waiting_part = fmin(most_work_ms / work_of_all_ms(d, &all), 1);
+    all.work_ms *= waiting_part;
+    all.peers_ms *= waiting_part;
     all.n_unknown = 0;
     return (all.behind.tight_at != 0 && may_expire(d, &all, now)) ||
            (d->stretches[0].began_at != 0 && may_outlast_patience(d, &all, now));

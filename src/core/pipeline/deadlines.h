@@ -122,8 +122,8 @@ bool deadlines_are_pending(const struct deadlines *d, mono_t now);
 bool deadlines_are_told(const struct deadlines *d, mono_t now);
 /* Whether a tight job may wait. */
 bool deadlines_are_tight(const struct deadlines *d, mono_t now);
-/* The same if the jobs without an estimate take no time. */
-bool deadlines_are_surely_tight(const struct deadlines *d, mono_t now);
+/* The same if the jobs without an estimate take no time, and at most so much work waits. */
+bool deadlines_are_surely_tight(const struct deadlines *d, double most_work_ms, mono_t now);
 /* Whether a job could expire if each of the `n_waiting` jobs had to wait for a new one that takes `longest_ms`. */
 bool deadlines_are_exposed(const struct deadlines *d, uint64_t n_waiting, double longest_ms,
                            mono_t now);

@@ -2,6 +2,8 @@
 
 #include "lib/testmain.h"
 
+#include <math.h>
+
 #define MINUTE (60 * MONO_S)
 
 static const struct deadlines_job mail = {MONO_NEVER, 100, 0};
@@ -141,7 +143,7 @@ START_TEST(each_unknown_job_takes_a_slot_for_ever)
     ck_assert_int_eq(choose(&f, mail), DEADLINES_ANY);
     publish(&f, unknown, DEADLINES_LAST);
     ck_assert_int_eq(choose(&f, mail), DEADLINES_LAST);
-    ck_assert(!deadlines_are_surely_tight(&f.d, f.now));
+    ck_assert(!deadlines_are_surely_tight(&f.d, HUGE_VAL, f.now));
 }
 END_TEST
 
@@ -213,7 +215,8 @@ START_TEST(jobs_overtake_only_while_the_backlog_fits_into_a_quarter_of_the_patie
     f.now += 10 * MONO_S;
     ck_assert_int_eq(choose(&f, mail), DEADLINES_LAST);
     ck_assert_int_eq(choose(&f, expiring_export), DEADLINES_LAST);
-    ck_assert(deadlines_are_surely_tight(&f.d, f.now) && !deadlines_are_pending(&f.d, f.now));
+    ck_assert(deadlines_are_surely_tight(&f.d, HUGE_VAL, f.now) &&
+              !deadlines_are_pending(&f.d, f.now));
 
     deadlines_reported(&f.d, publish(&f, mail, DEADLINES_FIRST), f.now);
     ck_assert_int_eq(choose(&f, mail), DEADLINES_ANY);
