@@ -243,7 +243,8 @@ def no_job_is_lost_while_both_queues_are_full():
                 _declare(app)
                 app.v.policy(OWN_QUEUES, {**TO_DLX, "max-length": 5, "overflow": overflow})
                 app.start_daemon(is_managed=True)
-                worker = app.start_worker(WORK) if overflow == "drop-head" else app.start_worker()  # else the sidecar steps aside
+                would_step_aside = overflow == "drop-head" or kind == QUORUM
+                worker = app.start_worker(WORK) if would_step_aside else app.start_worker()
                 accepted = []
                 for body in map(str, range(60)):
                     with contextlib.suppress(pika.exceptions.NackError):
