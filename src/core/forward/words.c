@@ -108,8 +108,7 @@ void forward_words(enum forward_obstacle obstacle, const struct forward_subject 
         fix = "set overflow to reject-publish, or remove the limit, or use the proxy";
     else if (obstacle == FORWARD_LENGTH_LIMIT)
         fix = "raise the limit and replace the work queue, or use the proxy. With a limit of 100 "
-              "or more, Harbinger also resumes "
-              "when the backlog has fallen to half of it";
+              "or more, Harbinger also resumes when the backlog has fallen to half of it";
     else if (obstacle == FORWARD_OLD_BACKLOG)
         fix = "wait until the workers have emptied the queue";
     else if (obstacle == FORWARD_SINGLE_ACTIVE)
