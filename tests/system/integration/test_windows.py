@@ -10,6 +10,7 @@ import re
 import subprocess
 import sys
 import time
+import timeit
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
 import harness  # noqa: E402
@@ -38,8 +39,17 @@ def _publish(count, queue=INTAKE):
             channel.basic_publish("", queue, b"", pika.BasicProperties(type="job"))
 
 
+def _channel(daemon):
+    return pika.BlockingConnection(pika.URLParameters(daemon.uri)).channel()
+
+
 def _worker(daemon, prefetch, queues=(INTAKE,)):
-    return Worker(pika.BlockingConnection(pika.URLParameters(daemon.uri)).channel(), queues, prefetch)
+    return Worker(_channel(daemon), queues, prefetch)
+
+
+def _most_round_trip(channel):
+    """The proxy takes the shortest time from a reply to the client's next request. Two requests in a row include such a time."""
+    return min(timeit.repeat(channel.basic_qos, number=2, repeat=20))
 
 
 def _proxy(daemon):
@@ -70,17 +80,21 @@ def the_rank_of_an_ack_shows_the_concurrency_in_status_and_top():
 
 
 def a_sequential_worker_gets_a_narrow_window_and_teaches():
-    with _daemon(mode="static", policy="paper") as daemon, _worker(daemon, 250) as worker:
-        _publish(3000)
+    """The proxy sends eight round trips of work ahead. Each job takes longer than that, so at most one waits in the worker."""
+    def is_narrow():
+        for _ in range(10):
+            worker.gather(1)
+            worker.connection.sleep(job_s)
+            worker.work(1)
+        row = _consumer(daemon)
+        return (row["concurrency"], row["window"]) == (1, 1) and row["in_flight"] <= 2 and _proxy(daemon)["timed"] > 0
 
-        def is_narrow():
-            for _ in range(10):
-                worker.gather(1)
-                worker.connection.sleep(0.03)
-                worker.work(1)
-            row = _consumer(daemon)
-            return (row["concurrency"], row["window"]) == (1, 1) and row["in_flight"] <= 2 and _proxy(daemon)["timed"] > 0
-        wait_until(is_narrow, 200, lambda: f"a window of 1, not {_consumer(daemon)}")
+    with _daemon(mode="static", policy="paper") as daemon:
+        channel = _channel(daemon)
+        job_s = max(0.03, 9 * _most_round_trip(channel))
+        with Worker(channel, [INTAKE], 250) as worker:
+            _publish(7000)  # more than it can finish within the limit
+            wait_until(is_narrow, 200, lambda: f"a window of 1, not {_consumer(daemon)}")
 
 
 def a_consumer_without_a_prefetch_can_gather_more_than_250():
