@@ -27,6 +27,7 @@ from .tap import Tap
 DELAY_S = 0.05  # of the slower link, in each direction
 LESSONS_AT_ONCE = 6
 LOGGED_EVENTS = 2000
+N_CORRECTING_LESSONS = 500
 N_SICK_REQUEUES = 6
 TRICKLE_S = 0.2  # between two jobs, so that a package never sees a second of silence
 
@@ -64,6 +65,9 @@ class Run(Site):
         reports = [{**members, "duration_ms": 1000 * jobs.KINDS[kind].seconds, "outcome": "ok"} for kind, members in lessons]
         self.enqueue([json.dumps(reports)], "harbinger.reports", "")
         wait_until(lambda: all(now >= then + n_each for now, then in zip(learned(), before)), what="the reports")
+
+    def report_by_key(self, kind, count):
+        self.report([(kind, {"key": f"{self.producer}/{kind}"})] * count, count)
 
     def teach(self):
         """Plays a worker that only reports. The daemon orders once its estimates have proved right, so it takes some rounds."""
@@ -229,7 +233,7 @@ class Run(Site):
     def second_backlog(self):
         plan, scenario = self.plan, self.scenario
         if self.daemon and plan.burst[0].kind == "report":
-            self.report([("report", {"key": f"{self.producer}/report"})] * LESSONS_AT_ONCE, LESSONS_AT_ONCE)
+            self.report_by_key("report", LESSONS_AT_ONCE)
         if scenario.meanwhile == "control":
             self.maintain()
         self.submit(plan.routine)
@@ -291,8 +295,12 @@ class Run(Site):
         self.await_ends(sent)
 
     def pass_the_long_jobs(self):
-        """The daemon needs a moment to hear that long jobs fill the first worker. Until then, a mail may go to the work queue."""
+        """The daemon needs a moment to hear that long jobs fill the first worker. Until then, a mail may go to the work queue.
+
+        On a busy machine the real mails have been too slow to count as short, so new lessons outweigh them first.
+        """
         self.add_short_worker()
+        self.report_by_key("mail", N_CORRECTING_LESSONS)
         began_at, sent = len(self.floor.record), list(self.plan.occupying)
         self.floor.set_gate(False)
         self.feed(sent)
@@ -305,7 +313,8 @@ class Run(Site):
             self.feed([mail])
             time.sleep(TRICKLE_S)
         if not self.floor.wait(lambda: self.floor.n_at_gate(1)):
-            self.outcome.failures.append("no mail has reached the short worker while long jobs filled the other")
+            self.outcome.failures.append("no mail has reached the short worker while long jobs filled the other: "
+                                         + " ".join(self.ask("why", f"{self.producer}/mail").split()))
         self.floor.set_gate(True)
         self.await_ends(sent)
         taken = {event.job for event in self.floor.record[began_at:] if event.worker == 1}
