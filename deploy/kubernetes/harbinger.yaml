@@ -84,7 +84,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: harbinger
-          image: "registry.example/harbinger:0.7.0"
+          image: "registry.example/harbinger:0.8.0"
           imagePullPolicy: IfNotPresent
           ports:
             - {name: harbinger-http, containerPort: 9690}

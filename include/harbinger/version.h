@@ -3,6 +3,6 @@
 #ifndef HARBINGER_VERSION_H
 #define HARBINGER_VERSION_H
 
-#define HARBINGER_VERSION "0.7.0"
+#define HARBINGER_VERSION "0.8.0"
 
 #endif

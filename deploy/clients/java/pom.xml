@@ -4,7 +4,7 @@
 
   <groupId>harbinger</groupId>
   <artifactId>harbinger-worker</artifactId>
-  <version>0.7.0</version>
+  <version>0.8.0</version>
   <packaging>jar</packaging>
 
   <name>harbinger-worker</name>

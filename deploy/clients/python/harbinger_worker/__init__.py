@@ -13,7 +13,7 @@ from collections.abc import Iterable
 from . import _libraries, _settings
 
 __all__ = ["instrument"]
-__version__ = "0.7.0"
+__version__ = "0.8.0"
 
 
 def instrument(queues: str | Iterable[str] | None = None, prefetch: int | str | None = None,
