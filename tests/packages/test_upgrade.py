@@ -36,11 +36,6 @@ def _wait_until(condition, what):
     return harness.wait_until(condition, PATIENCE_S, what)
 
 
-def _short_jobs_went_first(order):
-    """A long job can reach the worker straight from the intake, so three quarters of the pairs are enough."""
-    return sum(order[:i].count("mail") for i, kind in enumerate(order) if kind == "report") >= 0.75 * N_LONG * N_SHORT
-
-
 def _samples(service):
     return sum(key["samples"] for key in service.get("/keys")["keys"])
 
@@ -55,6 +50,7 @@ class Site(contextlib.ExitStack):
 
     def set_up(self, backend, queue_type, program):
         self.is_proxy, self.published = backend == "proxy", []
+        self.has_quorum_work_queue = backend == "sidecar" and queue_type == "quorum"
         self.folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory()))
         self.vhost = self.enter_context(Vhost())
         self._declare(queue_type)
@@ -148,6 +144,15 @@ class Site(contextlib.ExitStack):
         self._wait_for_all_jobs()
         return [name.split()[0] for name in self._started() if name in names]
 
+    def short_jobs_went_first(self, order):
+        """Counts the pairs in which a short job has overtaken a long one. Plain RabbitMQ has none.
+
+        A long job can reach the worker straight from the intake, so three quarters of the pairs are enough. Before RabbitMQ 4.3,
+        a quorum queue lets only two short jobs pass each of the other long ones, and its turns may begin with a long one.
+        """
+        n_pairs = sum(order[:i].count("mail") for i, kind in enumerate(order) if kind == "report")
+        return n_pairs >= (2 * sum(range(N_LONG - 1)) if self.has_quorum_work_queue else 0.75 * N_LONG * N_SHORT)
+
     def restart(self):
         """A proxy stops only when its worker's job has ended."""
         self.service.stop(self._end_the_running_job if self.is_proxy else lambda: None)
@@ -170,7 +175,7 @@ class Site(contextlib.ExitStack):
         assert int(loaded[1]) >= len(SECONDS) and int(loaded[2]) == 0, loaded[0]
         assert _samples(self.service) >= n_samples, f"the estimates are lost with {package}"
         order = self.run(backlog)
-        assert self.is_proxy or _short_jobs_went_first(order), f"the backlog has lost its order with {package}: {order}"
+        assert self.is_proxy or self.short_jobs_went_first(order), f"the backlog has lost its order with {package}: {order}"
         equal(self.service.wait_first(), 0, "the first daemon's exit status")
 
     def assert_orders_and_learns(self, *services):
@@ -178,7 +183,7 @@ class Site(contextlib.ExitStack):
             _wait_until(lambda: service.get("/status")["replicas"]["peers"] == len(services) - 1, "the number of replicas")
         before = {service: _samples(service) for service in services}
         order = self.run(self.build_backlog())
-        assert _short_jobs_went_first(order), f"{len(services)} daemons do not order: {order}"
+        assert self.short_jobs_went_first(order), f"{len(services)} daemons do not order: {order}"
         for service in services:
             _wait_until(lambda: _samples(service) >= before[service] + N_SHORT, "durations from the worker")
 
@@ -196,7 +201,7 @@ class Site(contextlib.ExitStack):
 def _upgrade_and_go_back(backend, queue_type, program, replace_daemon):
     with Site() as site:
         site.set_up(backend, queue_type, program)
-        _wait_until(lambda: _short_jobs_went_first(site.run(site.build_backlog())), "the previous release to order the jobs")
+        _wait_until(lambda: site.short_jobs_went_first(site.run(site.build_backlog())), "the previous release to order the jobs")
         site.replace_in_a_backlog("current", replace_daemon)
         site.assert_orders_and_learns(site.service, site.replica)
         site.replica.stop()
@@ -217,6 +222,10 @@ def a_sidecar_with_a_pika_worker_is_restarted():
 
 def a_sidecar_with_an_amqplib_worker_is_restarted():
     _upgrade_and_go_back("sidecar", "classic", "worker.mjs", Site.restart)
+
+
+def a_sidecar_of_a_quorum_queue_is_restarted():
+    _upgrade_and_go_back("sidecar", "quorum", "pika_worker.py", Site.restart)
 
 
 def a_proxy_of_a_classic_queue_is_taken_over():
