@@ -163,7 +163,7 @@ def deleted_work_queue_pauses_and_nothing_is_parked_or_acked():
         with oracle.work_queue_deleted_in_flight(daemon, between):
             second = oracle.publish(10, 500)
         third = oracle.publish(1490, 510)
-        wait_until(lambda: _work(daemon)["state"] == "paused", what=lambda: f"paused: {_work(daemon)}")
+        daemon.wait_log("event=work.paused")  # the status says so only for a second or two, until a trial is due
         returned = _work(daemon)["returned"]
         time.sleep(2.5)  # a few trials
         status = daemon.status()
