@@ -318,7 +318,7 @@ def check_knows_the_traps_of_each_queue():
         (PARKED, {**quorum, "x-delivery-limit": 9}, {}, "drops a message after 9 deliveries"),
         (INTAKE, {**quorum, "x-delivery-limit": 2, "x-dead-letter-exchange": "x"}, serving, "Harbinger steps aside"),
         (PARKED, {"x-max-length": 9}, {}, "throws away the oldest parked messages"),
-        (WORK, quorum, {}, *(["too few priorities"] if harness.rabbitmq_version() < (4, 3) else [])),
+        (WORK, quorum, {}, "too few priorities" if harness.rabbitmq_version() < (4, 3) else "delivery limit differs"),
         (REPORTS, {}, {}, "exists with x-max-length none, configured 100000"),
     )
     harmless = (
