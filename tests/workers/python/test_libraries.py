@@ -187,6 +187,11 @@ def a_child_under_gevent_does_not_repeat_its_parents_reports():
     _play("idle_child", direct="", first_line="from gevent import monkey; monkey.patch_all()")
 
 
+def a_child_under_gevent_inherits_no_address_lookup():
+    harness.need("gevent")
+    _play("child_during_a_lookup", direct="", forwarded="a", first_line="from gevent import monkey; monkey.patch_all()")
+
+
 def celery_gets_the_queues_whatever_is_imported_first():
     for modules in "harbinger_celery, celery.apps.worker", "celery.apps.worker", "celery.bin.celery":
         done = _launch("-c", f"import {modules}, harbinger_celery; print(harbinger_celery.work_queues_of(celery.Celery()))")

@@ -3,12 +3,15 @@ from __future__ import annotations
 
 import copy
 import math
+import socket
 import time
 import weakref
 from collections.abc import Callable, Hashable
 from typing import Any
 
 import pika
+from pika.adapters.select_connection import IOLoop
+from pika.adapters.utils.selector_ioloop_adapter import SelectorIOServicesAdapter
 
 from . import _patch, _rules
 from ._service import Count, Link, LinkError
@@ -102,13 +105,26 @@ class PikaOrigin:
         return self._peer or (self._parameters.host, self._parameters.port)
 
 
+class _IOServices(SelectorIOServicesAdapter):
+    """Looks up an address in the link's own thread. pika would start another, which under gevent survives a fork and fails in the child."""
+
+    def getaddrinfo(self, host: str, port: int, on_done: Callable[[object], None],
+                    family: int = 0, socktype: int = 0, proto: int = 0, flags: int = 0) -> Any:
+        result: object
+        try:
+            result = socket.getaddrinfo(host, port, family, socktype, proto, flags)
+        except (OSError, UnicodeError) as error:
+            result = error
+        return self.call_later(0, lambda: on_done(result))
+
+
 class PikaLink:
     def __init__(self, parameters: Any) -> None:
         self._error: Exception | None = None
         self._publisher: Any = None
         self._counters: dict[str, Any] = {}  # the channel for each queue
         self._on_counts: dict[str, Callable[[Count], None]] = {}
-        self._connection = pika.SelectConnection(parameters, self._resume, self._fail, self._fail)
+        self._connection = pika.SelectConnection(parameters, self._resume, self._fail, self._fail, _IOServices(IOLoop()))
         self._loop = self._connection.ioloop
 
     def open(self) -> None:
