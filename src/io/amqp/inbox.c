@@ -168,7 +168,10 @@ static int open_queue(struct inbox *in, struct conn *conn)
     return r < 0 ? r : channel_call(in->channel, AMQP_BASIC_CONSUME_METHOD, &consume, NULL);
 }
 
-static int bind_queue(struct inbox *in)
+/* The exchange is auto-delete, because an existing one cannot change. A binding to itself, with a key that no message has, keeps it all
+ * the same. If RabbitMQ 4.3 deletes an exchange while a queue is being bound to it, each later declare or delete of that name ends the
+ * connection with an internal error. */
+static int declare_exchange(struct inbox *in)
 {
     amqp_exchange_declare_t declare = {
         .exchange = lib_string(in->o.exchange),
@@ -176,10 +179,18 @@ static int bind_queue(struct inbox *in)
         .durable = true,
         .auto_delete = true,
     };
-    amqp_queue_bind_t bind = {.queue = lib_string(in->queue), .exchange = declare.exchange};
-    int r = 0;
-    if (in->o.declares_exchange)
-        r = channel_call(in->channel, AMQP_EXCHANGE_DECLARE_METHOD, &declare, NULL);
+    amqp_exchange_bind_t keep = {.source = declare.exchange,
+                                 .destination = declare.exchange,
+                                 .routing_key = lib_string("keep")};
+    int r = channel_call(in->channel, AMQP_EXCHANGE_DECLARE_METHOD, &declare, NULL);
+    return r < 0 ? r : channel_call(in->channel, AMQP_EXCHANGE_BIND_METHOD, &keep, NULL);
+}
+
+static int bind_queue(struct inbox *in)
+{
+    amqp_queue_bind_t bind = {.queue = lib_string(in->queue),
+                              .exchange = lib_string(in->o.exchange)};
+    int r = in->o.declares_exchange ? declare_exchange(in) : 0;
     for (const char *const *key = in->o.keys; r == 0 && *key != NULL; key++) {
         bind.routing_key = lib_string(*key);
         r = channel_call(in->channel, AMQP_QUEUE_BIND_METHOD, &bind,

@@ -23,7 +23,7 @@ struct inbox_options {
     const char *prefix; /* of the queue's name */
     const char *exchange;
     const char *keys[10];   /* at least one, and then NULL */
-    bool declares_exchange; /* as a direct one, which goes with its last queue */
+    bool declares_exchange; /* as a direct one, which outlives its queues */
     uint16_t prefetch;
     uint64_t max_message_bytes; /* a larger message comes without its body */
     int32_t max_queue_bytes;

@@ -176,6 +176,17 @@ def a_malformed_message_is_counted_and_changes_nothing():
         _all_know([first, second], "p/job", 10)
 
 
+def the_exchange_outlives_the_last_replica():
+    """If RabbitMQ 4.3 deletes the exchange while the next daemon binds to it, nobody can ever declare it again."""
+    with Group() as group:
+        daemon = group.daemon()
+        wait_for(daemon, "replicas.connected", True)
+        equal(daemon.stop(), 0, "exit code")
+        harness.wait_until(lambda: EXCHANGE not in harness.ctl("list_queues", "-p", group.vhost.name, "name"), what="the queue's end")
+        group.channel.exchange_declare(EXCHANGE, passive=True)
+        group.channel.exchange_declare(EXCHANGE, "direct", durable=True, auto_delete=True)  # as release 0.7.0 declares it
+
+
 def _serves_alone(group, daemon, reason):
     wait_for(daemon, "replicas.problem", lambda problem: reason in problem)
     equal(value(daemon, "replicas.connected"), False, "connected")
