@@ -153,6 +153,14 @@ def without_the_exchange_jobs_flow_and_both_programs_warn():
         assert FANOUT not in harness.ctl("list_exchanges", "-p", app.v.name, "name")
 
 
+def the_warning_is_not_repeated_while_the_work_queue_is_missing():
+    with Application() as app:
+        app.declare_intake()
+        daemon = app.start_daemon({"amqp.topology": "off"}, until=WARNING)
+        app.let_pass(6)  # the daemon looks for the queue every 5 s
+        equal(daemon.log().count(WARNING), 1, daemon.log())
+
+
 def an_exchange_that_is_not_bound_stops_no_job():
     with Application() as app:
         _queues(app, "#")
