@@ -77,13 +77,14 @@ def short_jobs_go_first_with_the_charts_configuration():
         channel = connection.channel()
         channel.queue_declare(main_job.QUEUE, durable=True)
         channel.confirm_delivery()
-        with image.daemon({"proxy.listen": proxy, "http.listen": http, "log.level": "warning"}):
+        image.env["HARBINGER_HTTP_LISTEN"] = http  # the commands find the daemon and its token in the configuration
+        with image.daemon({"proxy.listen": proxy, "log.level": "warning"}):
             wait_until(lambda: main_job.get(_port(http), "/readyz"), what="/readyz")
             print("#", main_job.serve_until_short_jobs_go_first(channel, _port(proxy)))
-            keys = image.run("harbinger", "keys", f"--set=http.listen={http}")
+            keys = image.run("harbinger", "keys")
             assert all(kind in keys for kind in main_job.SECONDS), keys
             # Without management.uri the check is incomplete, which has an exit code of its own.
-            checked = image.run("harbinger", "check", f"--set=http.listen={http}", succeeds=False)
+            checked = image.run("harbinger", "check", succeeds=False)
             assert "no finding so far" in checked, checked
         equal(harness.message_count(main_job.QUEUE), 0, "jobs that have returned to the queue")
         assert list((image.root / "var/lib/harbinger").rglob("*.snapshot")), "the daemon has not saved what it learned"
