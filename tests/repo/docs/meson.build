@@ -25,7 +25,7 @@ test('manual', with_rabbit, args: ['--needs', 'curl jq pip', '--plugins', 'rabbi
   suite: ['docs', 'broker', 'sidecar'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])
 test('manual for the proxy', with_rabbit, args: ['--needs', 'celery curl jq pip', '--plugins', 'rabbitmq_management',
     files('run-page', '../../../docs/proxy.md')],
-  suite: ['docs', 'broker', 'rabbitmq3'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])
+  suite: ['docs', 'broker'], protocol: 'tap', env: live_env, timeout: 600, depends: [harbingerd, harbinger_cli])
 test('deploy', with_rabbit, args: ['--needs', 'curl promtool systemd-analyze yaml', '--plugins', 'rabbitmq_prometheus',
     python.full_path(), files('test_deploy.py')],
   suite: ['docs', 'broker', 'release', 'sidecar'], protocol: 'tap', env: live_env, timeout: 180, depends: [harbingerd, harbinger_cli])

@@ -9,7 +9,7 @@ client_tests = {
 }
 
 foreach name, command : client_tests
-  foreach arm, tags : {'direct': ['peer'], 'proxy': name == 'pika' ? ['rabbitmq3'] : []}
+  foreach arm, tags : {'direct': ['peer'], 'proxy': []}
     test('clients-@0@-@1@'.format(name, arm), with_rabbit, args: command,
       suite: ['clients'] + tags, protocol: 'tap',
       env: live_env + {'HARBINGER_TEST_ARM': arm}, timeout: 240, depends: [harbingerd, flood, load])

@@ -1,5 +1,5 @@
 # One daemon with a list of queues.
-foreach name, tags : {'fleet': ['sidecar', 'rabbitmq3'], 'list': ['sidecar'], 'quotas': [], 'reload': [], 'sharing': []}
+foreach name, tags : {'fleet': ['sidecar'], 'list': ['sidecar'], 'quotas': [], 'reload': [], 'sharing': []}
   test('queues-' + name, with_rabbit, args: [python.full_path(), files('test_@0@.py'.format(name))],
     suite: ['queues', 'integration'] + tags, protocol: 'tap', env: live_env, timeout: 300,
     depends: [harbingerd, rpc_server, rpc_client, crowd, faultproxy])
