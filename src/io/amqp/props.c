@@ -216,7 +216,7 @@ static int copy_property(const struct props *p, const bool keep[PROP_COUNT], uns
         return 0;
     size_t prefix = prefix_of(prop);
     struct text field = props_field(p, prop);
-    return buf_append(out, field.p - prefix, field.n + prefix);
+    return field.p != NULL ? buf_append(out, field.p - prefix, field.n + prefix) : ERR_INVALID;
 }
 
 int props_put_short_text(struct buf *out, struct text t)

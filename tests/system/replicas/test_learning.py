@@ -182,7 +182,8 @@ def the_exchange_outlives_the_last_replica():
         daemon = group.daemon()
         wait_for(daemon, "replicas.connected", True)
         equal(daemon.stop(), 0, "exit code")
-        harness.wait_until(lambda: EXCHANGE not in harness.ctl("list_queues", "-p", group.vhost.name, "name"), what="the queue's end")
+        harness.wait_until(lambda: EXCHANGE not in harness.ctl("list_queues", "-p", group.vhost.name, "name"),
+                           what="the queue's end")
         group.channel.exchange_declare(EXCHANGE, passive=True)
         group.channel.exchange_declare(EXCHANGE, "direct", durable=True, auto_delete=True)  # as release 0.7.0 declares it
 

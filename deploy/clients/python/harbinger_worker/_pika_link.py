@@ -106,7 +106,10 @@ class PikaOrigin:
 
 
 class _IOServices(SelectorIOServicesAdapter):
-    """Looks up an address in the link's own thread. pika would start another, which under gevent survives a fork and fails in the child."""
+    """Looks up an address in the link's own thread.
+
+    pika would start another thread. Under gevent that one survives a fork, and fails in the child.
+    """
 
     def getaddrinfo(self, host: str, port: int, on_done: Callable[[object], None],
                     family: int = 0, socktype: int = 0, proto: int = 0, flags: int = 0) -> Any:
