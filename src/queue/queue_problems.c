@@ -12,7 +12,8 @@ static void add_not_ready(const struct queue *q, struct problems *out)
     struct problem p = problem_saying(PROBLEM_NOT_READY, why);
     if (q->was_missing)
         p.fix = "start the application that declares it, or correct its name in the configuration";
-    p.is_hidden = strcmp(why, sm_name(&q->sm)) == 0 || strcmp(why, QUEUE_OPENS_REPORTS) == 0;
+    p.is_hidden = strcmp(why, sm_name(&q->sm)) == 0 || strcmp(why, QUEUE_OPENS_REPORTS) == 0 ||
+                  strcmp(why, QUEUE_SUBSCRIBES) == 0;
     problems_add(out, &p);
 }
 

@@ -261,6 +261,8 @@ struct intake_view intake_view(const struct intake *i)
         .limit = i->order.limit,
         .bound = intake_ceiling(i),
         .is_up = !i->queue.off_limits && first_not_consuming(i, true) == NULL,
+        .is_subscribing = !i->queue.off_limits && !i->channels[0].lost &&
+                          first_not_consuming(i, true) == i->channels[0].consumer,
         .is_full = intake_is_full(i),
         .is_frozen = i->order.is_frozen,
         .is_off_limits = i->queue.off_limits,

@@ -6,4 +6,4 @@ foreach name, tags : {'waiting': [], 'returns': [], 'life': [], 'access': [], 'l
 endforeach
 test('rules-policies', with_rabbit, args: ['--plugins', 'rabbitmq_management', python.full_path(), files('test_policies.py')],
   suite: ['rules', 'integration', 'rabbitmq3', 'sidecar'], protocol: 'tap', env: live_env, timeout: 400, priority: 1,
-  depends: [harbinger_cli, harbingerd])
+  depends: [faultproxy, harbinger_cli, harbingerd])

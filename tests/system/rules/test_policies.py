@@ -1,4 +1,5 @@
 """Both backends order a queue only while they know its policies."""
+import concurrent.futures
 import contextlib
 import http.server
 import json
@@ -12,6 +13,7 @@ import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "sidecar"))
 from rig import INTAKE, WORK, Application, Worker, equal, erlang, harness, side_by_side, wait_until  # noqa: E402
+from proxy import Proxy  # noqa: E402
 from relay import own_host, relay  # noqa: E402
 import workers as fleet  # noqa: E402
 
@@ -91,6 +93,26 @@ def _unseen(backend):
 
 def a_queue_with_unseen_policies_is_left_alone_and_the_fix_is_named():
     _on_both(_unseen)
+
+
+def the_proxys_wait_for_its_subscription_is_no_problem():
+    with Proxy(harness.amqp_port()) as between, Site("proxy") as site:
+        with site.running_daemon():  # it declares the queue for reports, which the proxy would otherwise wait for
+            site.await_count()
+        site.start_daemon({"backend": "proxy", "proxy.listen": site.address, "rpc.listen": "",
+                           "amqp.uri": site.v.uri(port=between.port)})
+        worker = site.enter_context(Worker(f"amqp://guest:guest@{site.address}/{site.v.name}", 1))
+        between("delay all down 200")  # so that RabbitMQ's answer has not come before it is held
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            subscribed = pool.submit(worker.consume, INTAKE)
+            site.daemon.wait_log("event=intake.wakes")
+            between("hold all down")
+            site.let_pass(1.5)  # the daemon logs its problems once a second
+            between("delay all down 0")
+            between("resume all down")
+            subscribed.result()
+        site.await_ordering()
+        assert 'what="the intake queue is' not in site.daemon.log(), site.daemon.log()
 
 
 def _seen(backend, settings):
