@@ -204,12 +204,14 @@ unit_tests = {
   },
 }
 
+slow_unit_tests = ['gain', 'gain_sidecar', 'sharing', 'window']
+
 # These need only the processor, so they start last and fill the time in which the last tests with a broker wait.
 foreach folder, programs : unit_tests
   foreach name, dep : programs
     test(name,
       executable('test_' + name, folder / 'test_@0@.c'.format(name), dependencies: [dep, testmain_dep]),
-      suite: 'unit', protocol: 'tap', env: tap_env, timeout: 240, priority: -1)
+      suite: ['unit'] + (name in slow_unit_tests ? ['slow'] : []), protocol: 'tap', env: tap_env, timeout: 240, priority: -1)
   endforeach
 endforeach
 
