@@ -64,24 +64,21 @@ def idle_child():
 
 
 def child_during_a_lookup():
-    """The package is looking up RabbitMQ's address at the fork, and the child lives to see the answer."""
+    """The reporter's own thread is looking up RabbitMQ's address at the fork, and the child lives to see the answer."""
     look_up, is_looking, has_forked = socket.getaddrinfo, threading.Event(), threading.Event()
 
-    def look_up_slowly(*arguments):
-        is_looking.set()
-        has_forked.wait()
-        return look_up(*arguments)
+    def look_up_slowly(*arguments, **options):
+        if threading.current_thread().name.endswith("reporter"):
+            is_looking.set()
+            has_forked.wait()
+        return look_up(*arguments, **options)
 
     def idle():
         has_forked.set()
         time.sleep(1)
 
-    channel = blocking_channel(1)
-    method, _, body = next(channel.consume(QUEUE))
     socket.getaddrinfo = look_up_slowly
-    show(method.routing_key, body)
-    channel.basic_ack(method.delivery_tag)
-    channel.connection.close()
+    generator()
     is_looking.wait()
     child = multiprocessing.get_context("fork").Process(target=idle)
     child.start()
