@@ -168,9 +168,9 @@ static int open_queue(struct inbox *in, struct conn *conn)
     return r < 0 ? r : channel_call(in->channel, AMQP_BASIC_CONSUME_METHOD, &consume, NULL);
 }
 
-/* The exchange is auto-delete, because an existing one cannot change. A binding to itself, with a key that no message has, keeps it all
- * the same. If RabbitMQ 4.3 deletes an exchange while a queue is being bound to it, each later declare or delete of that name ends the
- * connection with an internal error. */
+/* The exchange must not end with its last queue. If RabbitMQ 4.3 deletes an exchange while a queue is being bound to it, each later
+ * declare or delete of that name ends the connection with an internal error. RabbitMQ refuses to redeclare an existing exchange without
+ * auto-delete, so the exchange is bound to itself instead, with a key that no message has. */
 static int declare_exchange(struct inbox *in)
 {
     amqp_exchange_declare_t declare = {
