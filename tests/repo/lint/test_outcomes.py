@@ -119,7 +119,8 @@ def the_default_setup_has_only_the_short_set_and_the_other_has_every_program():
         said = subprocess.check_output(["meson", "test", "-C", harness.BUILD, "--no-rebuild", "--list", *options], text=True)
         return re.findall(r"^harbinger:(\S+) / (.*)$", said, re.M)
 
-    equal({suite for suite, _ in listed()}, {"unit", "script", "fuzz", "sim", "short"}, "the suites of the short set")
+    equal({suite for suite, _ in listed()}, {"unit", "unit+slow", "script", "fuzz", "sim", "sim+slow", "short"},
+          "the suites of the short set")
     defined = json.loads((harness.BUILD / "meson-info/intro-tests.json").read_text(encoding="utf-8"))
     equal({name for _, name in listed("--setup", "all")}, {test["name"] for test in defined}, "the programs of --setup all")
 
