@@ -2,6 +2,7 @@
 import contextlib
 import json
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
@@ -36,10 +37,13 @@ def _tree(files, exempt=()):
 
 
 def _check(root, build="build"):
-    """The exit status, the output, and the set of "TOOL fails on FILE"."""
+    """The exit status, the output, and a "TOOL fails on FILE" for each file that a tool's findings name."""
     done = subprocess.run([root / "scripts/lib/check-new-files", root / build], stdout=subprocess.PIPE,
                           stderr=subprocess.STDOUT, text=True, check=False)
-    return done.returncode, done.stdout, {line.rstrip(":") for line in done.stdout.splitlines() if " fails on " in line}
+    _, *parts = re.split(r"^(\S+) fails:$", done.stdout, flags=re.M)
+    files = [str(path.relative_to(root)) for path in root.rglob("*") if path.is_file()]
+    return done.returncode, done.stdout, {f"{tool} fails on {file}" for tool, findings in zip(parts[::2], parts[1::2])
+                                          for file in files if re.search(rf"{re.escape(file)}[:(\s]", findings)}
 
 
 def each_tool_checks_its_own_files():
@@ -51,7 +55,7 @@ def each_tool_checks_its_own_files():
         status, output, failures = _check(root)
     equal((status, failures), (1, {"flake8 fails on tests/unused.py", "flake8 fails on tests/too_long.py",
                                    "mypy fails on scripts/untyped", "clang-tidy-22 fails on tests/redundant.c",
-                                   "clang-tidy-22 fails on tests/uses_new.c"}), output)
+                                   "clang-tidy-22 fails on tests/new.h"}), output)
 
 
 def the_scripts_of_the_page_are_linted_and_type_checked():
@@ -88,7 +92,7 @@ def go_files_are_formatted_and_vetted():
              "deploy/b/main.go": "package main\n\nfunc main() {\n\treturn\n\tmain()\n}\n"}
     with _tree(files) as root:
         status, output, failures = _check(root)
-    equal((status, failures), (1, {"gofmt fails on deploy/a/main.go", "go fails on ./deploy/b"}), output)
+    equal((status, failures), (1, {"gofmt fails on deploy/a/main.go", "go fails on deploy/b/main.go"}), output)
     assert "unreachable code" in output, output
 
 
@@ -96,13 +100,13 @@ def new_files_may_use_exempt_ones():
     files = {"scripts/old.py": UNUSED_IMPORT + UNTYPED, "scripts/new.py": "import old\n\nold.double(1)\n",
              "tests/old.h": REDUNDANT_C, "tests/new.c": '#include "old.h"\n'}
     with _tree(files, exempt=["scripts/old.py", "tests/old.h"]) as root:
-        equal(_check(root)[:2], (0, "3 checks of 2 new files, 0 failed\n"))
+        equal(_check(root)[:2], (0, "3 checks, 0 failed\n"))
 
 
 def a_moved_file_stays_exempt():
     with _tree({"scripts/lab/old.py": UNUSED_IMPORT, "tests/unit/base/old.c": REDUNDANT_C},
                exempt=["tests/lib/old.py", "tests/unit/old.c"]) as root:
-        equal(_check(root)[:2], (0, "0 checks of 0 new files, 0 failed\n"))
+        equal(_check(root)[:2], (0, "0 checks, 0 failed\n"))
 
 
 def a_new_file_with_the_name_of_an_exempt_one_is_checked():
