@@ -68,12 +68,15 @@ def a_missing_or_refused_queue_delays_no_other():
     with Site() as site:
         closed = site.vhost()
         closed.declare("jobs")
-        for name in "good", "secret":
-            publish(site.home, site.home.declare(name), range(5))
+        site.home.declare("good")
+        publish(site.home, site.home.declare("secret"), range(5))
         user = site.home.user(".*", ".*", r"^(good|late|harbinger\..*)$")
         daemon = site.start([*_names("late", "secret", "good"), {"name": "jobs", "vhost": closed.name}],
                             uri=site.home.uri(user))
-        site.worker("good").run(5)
+        worker = site.worker("good")
+        site.wait_holding("good")  # until then RabbitMQ delivers
+        publish(site.home, "good", range(5))
+        worker.run(5)
         equal(site.status("good")["broker"]["proxy"]["delivered"], 5)
         equal([daemon.http("/readyz")[0], site.ask("/readyz", "late")[0], site.ask("/readyz", "jobs", closed)[0]],
               [200, 503, 200], "readiness; the proxy passes the workers of a vhost that refuses the daemon")
