@@ -347,10 +347,12 @@ def _crash_with_unconfirmed(queue, publish):
     """Kills the queue's process with messages in its mailbox, which it can never confirm. publish() makes sure that some come."""
     process = f'amqqueue:get_pid(element(2, rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{queue}">>))))'
     harness.suspend_queue(queue)
-    publish()
-    wait_until(lambda: harness.evaluate(f"""{{messages, Mailbox}} = process_info({process}, messages),
-        length([M || {{'$gen_cast', M}} <- Mailbox, element(1, M) =:= deliver]).""") != "0", what=f"messages for {queue}")
-    harness.evaluate(f"exit({process}, kill).")
+    try:
+        publish()
+        wait_until(lambda: harness.evaluate(f"""{{messages, Mailbox}} = process_info({process}, messages),
+            length([M || {{'$gen_cast', M}} <- Mailbox, element(1, M) =:= deliver]).""") != "0", what=f"messages for {queue}")
+    finally:  # a queue that stayed suspended would hang the next test
+        harness.evaluate(f"exit({process}, kill).")
 
 
 def crashed_queues_lose_nothing_and_what_was_nacked_is_published_again():
@@ -366,7 +368,9 @@ def crashed_queues_lose_nothing_and_what_was_nacked_is_published_again():
             for queue in (WORK, INTAKE) if backend is _Sidecar else (INTAKE,):
                 handled = side.handled()
                 publish()
-                wait_until(lambda h=handled: side.handled() >= h + 300, what="a flow")
+                # In the middle of the flow, the work queue may have read a whole window already. No more would reach its mailbox.
+                wanted = handled + (LOAD if queue == WORK else 300)
+                wait_until(lambda wanted=wanted: side.handled() >= wanted, what="a flow")
                 _crash_with_unconfirmed(queue, publish)
                 for producer in producers:
                     producer.done()
