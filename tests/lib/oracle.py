@@ -8,7 +8,6 @@ import collections
 import contextlib
 import hashlib
 import random
-import signal
 import threading
 import time
 
@@ -231,17 +230,6 @@ def unsettled(queue=INTAKE):
 
 
 @contextlib.contextmanager
-def work_queue_deleted_unnoticed(daemon):
-    """The sidecar gets the jobs that are published meanwhile before it can miss the queue. Afterwards it would take none."""
-    daemon.signal(signal.SIGSTOP)
-    try:
-        harness.delete_queues(WORK)
-        yield
-    finally:
-        daemon.signal(signal.SIGCONT)
-
-
-@contextlib.contextmanager
 def work_queue_deleted_in_flight(daemon, between):
     """A job that is published meanwhile meets a missing work queue, before any count can tell the sidecar."""
     links = between.links(daemon)
@@ -251,7 +239,7 @@ def work_queue_deleted_in_flight(daemon, between):
     between(f"hold {links['consume']} both")
     harness.delete_queues(WORK)
     between(f"resume {links['publish']} up")
-    harness.wait_until(lambda: daemon.status()["work"]["returned"] > 0, what="a returned job")
+    daemon.wait_log("event=work.paused")
     between(f"resume {links['consume']} both")
 
 

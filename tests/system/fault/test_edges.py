@@ -73,11 +73,11 @@ def messages_that_expire_while_held_go_to_the_dead_letter_exchange():
         channel.queue_declare(PARKED, durable=True)
         with Daemon():
             pass  # it has made the queues; the next would make them again after 5 s
-        with Daemon({"amqp.topology": "check"}) as daemon:
+        with proxy.Proxy(harness.amqp_port()) as between, Daemon({"amqp.topology": "check"}, uri=between.uri()) as daemon:
             daemon.wait_room(count)
-            with oracle.work_queue_deleted_unnoticed(daemon):
+            with oracle.work_queue_deleted_in_flight(daemon, between):
                 _publish(channel, count, expiration="10000")
-            wait_until(lambda: daemon.status()["intake"]["held"] == count, what="all held")
+                wait_until(lambda: daemon.status()["intake"]["held"] == count, what="all held")
             time.sleep(10.1)  # past every expiration
             channel.queue_declare(WORK, durable=True, arguments={"x-max-priority": 2})
             wait_until(lambda: daemon.status()["intake"]["held"] == 0, 60, "nothing held")
@@ -117,12 +117,11 @@ def several_channels_hold_a_window_each():
         channel.queue_declare(INTAKE, durable=True, arguments=STAYS_CONSUMED)
         with Daemon({"intake.channels": channels, "intake.window": window}) as daemon:
             daemon.wait_room(channels * window)
-            with oracle.work_queue_deleted_unnoticed(daemon):
+            with harness.suspended_queue(WORK):
                 _publish(channel, count)
-            wait_until(lambda: daemon.status()["intake"]["held"] == channels * window, what="full windows")
-            equal(channel.queue_declare(INTAKE, passive=True).method.consumer_count, channels, "consumers")
-            wait_until(lambda: queue_ready(INTAKE) == count - channels * window, what="the rest to be left with RabbitMQ")
-            channel.queue_declare(WORK, durable=True, arguments={"x-max-priority": 2})
+                wait_until(lambda: daemon.status()["intake"]["held"] == channels * window, what="full windows")
+                equal(channel.queue_declare(INTAKE, passive=True).method.consumer_count, channels, "consumers")
+                wait_until(lambda: queue_ready(INTAKE) == count - channels * window, what="the rest to be left with RabbitMQ")
             wait_until(lambda: is_forwarded(daemon), 40, lambda: f"an empty intake: {daemon.status()['intake']}")
             equal(len({m[2] for m in harness.get_all(channel, WORK)}), count, "forwarded")
 
