@@ -128,7 +128,7 @@ def promtool_takes_rules_and_expressions_and_the_alerts_fire():
 
 @harness.idle_workers()
 def no_metric_grows_with_what_producers_send():
-    """Two hundred keys add no series but the levels' boundaries, those of at most 20 kinds, and one mark for each inexact metric."""
+    """Two hundred keys add no series but the levels' boundaries, those of at most 20 kinds, and one mark for each inexact series."""
     harness.delete_topology()
     with Daemon() as daemon:
         # Absent until RabbitMQ has said it, which is asked once a second.
@@ -137,14 +137,15 @@ def no_metric_grows_with_what_producers_send():
         before = set(daemon.metrics())
         _teach(daemon, 200)
         equal(daemon.status()["predictor"]["keys"], 400, "keys, with those of their producers")
+        wait_until(lambda: any(series.startswith("harbinger_kind_") for series in daemon.metrics()), what="the series of kinds")
         metrics = daemon.metrics()
         new = set(metrics) - before  # how many jobs had an estimate decides whether there are boundaries yet
-        per_kind = {series for series in new if series.startswith("harbinger_kind_")}  # these follow within a second
+        per_kind = {series for series in new if series.startswith("harbinger_kind_")}
         names = [series.partition("{")[0] for series in per_kind]
         assert all(names.count(name) <= 20 for name in names), per_kind
         marks = {series for series in new if series.startswith("harbinger_inexact{")}
-        marked = [series.split('"')[1] for series in marks]
-        assert len(set(marked)) == len(marked) and set(marked) <= {series.partition("{")[0] for series in metrics}, marks
+        marked = [re.sub(r'.*metric="(\w+)",is="\w+",reason="\w+",?', r"\1{", mark).removesuffix("{}") for mark in marks]
+        assert len(set(marked)) == len(marked) and set(marked) <= metrics.keys(), marks
         assert new - per_kind - marks <= {f'harbinger_boundary_seconds{{level="{level}"}}' for level in (1, 2)}, new
         equal(metrics["harbinger_job_duration_seconds_count"], 200, "durations counted")
         equal(round(metrics["harbinger_job_duration_seconds_sum"], 6), sum(range(200)) / 1000, "their sum")
