@@ -239,7 +239,7 @@ def work_queue_deleted_in_flight(daemon, between):
     between(f"hold {links['consume']} both")
     harness.delete_queues(WORK)
     between(f"resume {links['publish']} up")
-    daemon.wait_log("event=work.paused")
+    daemon.wait_log("event=work.paused")  # the status says so only for a second or two, until a trial is due
     between(f"resume {links['consume']} both")
 
 

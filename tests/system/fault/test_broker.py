@@ -163,8 +163,8 @@ def deleted_work_queue_pauses_and_nothing_is_parked_or_acked():
         with oracle.work_queue_deleted_in_flight(daemon, between):
             second = oracle.publish(10, 500)
         third = oracle.publish(1490, 510)
-        daemon.wait_log("event=work.paused")  # the status says so only for a second or two, until a trial is due
         returned = _work(daemon)["returned"]
+        assert returned > 0, "no job was returned"
         time.sleep(2.5)  # a few trials
         status = daemon.status()
         equal(status["intake"]["acked"], acked, "acked")

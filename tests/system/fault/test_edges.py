@@ -100,6 +100,7 @@ def a_missing_work_queue_gets_no_backlog_also_when_no_old_message_is_left():
             _publish(channel, 1, expiration="2000")
         wait_until(lambda: daemon.status()["intake"]["held"] == 0, what="all expired")
         returned = daemon.status()["work"]["returned"]
+        assert returned > 0, "no job was returned"
         _publish(channel, count)
         time.sleep(2.5)  # a few trials
         assert daemon.status()["work"]["returned"] - returned <= 3, daemon.status()["work"]
