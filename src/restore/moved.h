@@ -12,6 +12,8 @@
  *   has an expiration, and no x-harbinger-deadline     none, because that would start again
  *   has lost a property, or our headers                none
  *
+ * A wake uses harbinger.back.amq.wake.QUEUE instead, which the packages treat in the same way.
+ *
  * A job with a deadline gets the rest of its time as its `expiration`, and x-harbinger-ttl keeps the producer's (io/amqp/ttl.h).
  *
  * The header x-harbinger-arrived shows that the job was moved. Its value only serves to measure waits: it is the time of arrival in

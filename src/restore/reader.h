@@ -24,7 +24,8 @@ struct restore_reader_view {
     uint16_t prefetch; /* 0 without a subscription */
     uint64_t n_left;   /* jobs that are still to be moved, as far as they exist */
     size_t n_uncopied; /* delivered jobs that still need a confirmed copy */
-    bool met_unmovable, took_way_back;
+    bool met_unmovable;
+    bool has_enough_to_wake;  /* see restore.h */
     uint64_t largest_bytes;   /* of the bodies so far */
     const char *shared_queue; /* a queue that has another consumer, or NULL */
     bool is_counted;          /* RabbitMQ seems to count a cancelled subscription still */

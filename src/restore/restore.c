@@ -531,7 +531,7 @@ static void take_batch(struct restore *r, const struct restore_reader_view *v)
     restore_reader_expect_no_more(r->reader);
     r->outcome.met_unmovable = v->met_unmovable;
     r->is_finishing = r->is_finishing || v->met_unmovable || v->n_uncopied == 0 ||
-                      (r->o.is_wake && v->took_way_back);
+                      (r->o.is_wake && v->has_enough_to_wake);
     if (clock_now() >= r->fresh_until)
         count_intake(r);
     enter(r, RECOUNTING);

@@ -29,6 +29,8 @@
 #define DEATHS_MARK "x-harbinger-carried"
 /* Of the detour's relay or keeper (reroute.h). RabbitMQ reserves "amq.", so this is no other intake's way back. */
 #define BACK_RELAY_PREFIX "harbinger.back.amq."
+/* Of the exchange through which a wake moves jobs (restore/moved.h). The worker packages treat it like the way back. */
+#define WAKE_EXCHANGE_PREFIX BACK_RELAY_PREFIX "wake."
 
 enum { DEATHS_MAX = 32 }; /* entries of a history */
 

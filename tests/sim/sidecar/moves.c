@@ -202,7 +202,7 @@ void moves_show(const struct world *w, struct queue_facts *facts)
 /* ---- what must hold ---- */
 
 /*
- * kept: no living job takes the detour, in any story.
+ * kept: no living job takes the detour or an unbound exchange, in any story.
  *
  * aside: the mover ends within 2 s of the time by which its daemon has seen a length limit.
  *
@@ -210,8 +210,11 @@ void moves_show(const struct world *w, struct queue_facts *facts)
  */
 void check_move(struct world *w, const struct replica *r, const struct content *c)
 {
-    if (is_back_exchange(c->exchange) && w->site->rules.detour != NULL)
-        world_fail(w, INVARIANT_KEPT, "job %d is moved into the detour",
+    if (text_is(c->exchange, WAKE_EXCHANGE)
+            ? !w->site->moves.has_wake_exchange
+            : is_back_exchange(c->exchange) && w->site->rules.detour != NULL)
+        world_fail(w, INVARIANT_KEPT,
+                   "job %d is moved through an exchange that does not lead to the intake",
                    NUMBER(w, tasks, content_task(w, c->body)));
     if (!w->site->moves.is_story)
         return;

@@ -17,8 +17,7 @@ enum { CRASHES = 10, WIDE_LIMIT = 2 * MAX_JOBS };
 /*
  * once: in a rollback, no worker without the package gets a job that has been rejected or has expired.
  *
- * - Only the story `rollback_with_deaths` promises that. In the others, the daemons may be away or unable to hear each other, or
- *   there may be a time without any worker.
+ * - Only the stories of rollbacks in this file promise that. In the others, the daemons may be away or unable to hear each other.
  */
 void check_dead_delivery(struct world *w, const struct checkout *d)
 {
@@ -72,6 +71,25 @@ static void rollback_with_deaths(struct world *w)
     fleet_plan_arrival(w, START, 0, ROLE_BOTH, MONO_MS);
     fleet_plan_arrival(w, at, 1, ROLE_INTAKE, 0);
     fleet_plan_departure(w, leaves_at, 0, world_chance(w, 50));
+    add_jobs(w, 60, SETTLED, SETTLED + 6 * MONO_S);
+}
+
+/* The workers without the package come a while after the others have left, perhaps after a wake. Jobs expire before, during and
+ * after that wake. */
+static void rollback_with_gap(struct world *w)
+{
+    struct rulebook *b = &w->site->rules;
+    mono_t leaves_at = SETTLED + world_ms(w, 2000, 8000);
+    w->work->is_quorum = w->rabbit.is_quorum;
+    w->site->are_unheard = false;
+    w->site->threats.hides_dead_jobs = true;
+    w->usual_job = world_ms(w, 500, 1500);
+    b->policies[0].rules.exchange = world_chance(w, 50) ? OLD_EXCHANGE : NULL;
+    b->policies[0].rules.ttl = world_ms(w, 8000, 30000);
+    w->site->may_lag = MONO_NEVER;
+    fleet_plan_arrival(w, START, 0, ROLE_BOTH, MONO_MS);
+    fleet_plan_departure(w, leaves_at, 0, world_chance(w, 50));
+    fleet_plan_arrival(w, leaves_at + world_ms(w, 0, 40000), 1, ROLE_INTAKE, 0);
     add_jobs(w, 60, SETTLED, SETTLED + 6 * MONO_S);
 }
 
@@ -174,6 +192,7 @@ static const struct {
 } stories[] = {
     {"a crash loop", crash_loop},
     {"a rollback in which jobs die", rollback_with_deaths},
+    {"a rollback with a time without workers", rollback_with_gap},
     {"a length limit during a pass", limit_in_pass},
     {"a new exchange behind the detour", new_exchange_behind_detour},
     {"a refused detour", refused_detour},

@@ -6,6 +6,7 @@ import collections
 import contextlib
 import os
 import tempfile
+import time
 
 import pika
 from generated.link import Link
@@ -335,6 +336,29 @@ def a_worker_without_the_package_gets_no_dead_job(app):
     app.await_way_back(detour="dlx")
     leaving.channel.basic_reject(job.tag, requeue=False)
     return _bodies(app.dead_letters(1, rolled_back[0])), rolled_back[1].bodies()
+
+
+@like_plain_rabbitmq(kinds=[CLASSIC])
+def a_worker_without_the_package_gets_no_job_that_expired_while_there_was_no_worker(app):
+    """The first job wakes an autoscaler. The second one expires at the latest when it reaches the head of its queue."""
+    _declare(app)
+    app.v.policy(INTAKE, TO_DLX)
+    app.start_daemon(is_managed=True)
+    leaving = app.start_worker()
+    app.publish(["lasting"], **ORDER)
+    leaving.take()
+    app.publish(["brief"], **ORDER, expiration="5000")
+    app.stop_worker(leaving)
+    if app.daemon:
+        app.daemon.wait_log("event=work.restored")
+    else:
+        time.sleep(5)
+    rolled_back = app.subscribe(INTAKE)
+    job = rolled_back.take()
+    rolled_back.finish(job)
+    dead = _bodies(app.dead_letters(1, rolled_back))
+    app.enqueue(["retry"], job.method.exchange, job.method.routing_key)
+    return job.body, dead, rolled_back.take().body
 
 
 def a_worker_without_the_package_gets_no_dead_job_after_the_delivery_limit_was_raised():
