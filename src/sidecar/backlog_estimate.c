@@ -245,8 +245,11 @@ static void settle_work_queue(struct backlog_estimate *s, const struct sidecar *
     if (s->unlisted_consumers > 0 || s->registry.hides_prefetch)
         s->doubts.n_prefetched = fmax(gone - prefetched - counted.consumers,
                                       s->has_inherited ? PREFETCHED_USUAL_PER_SLOT * s->slots : 0);
-    if (s->has_inherited &&
-        n_unseen < 1) /* they are as many as this process's jobs that have begun */
+    /* The slots of a shared worker may all have turned to other queues, and left a whole prefetch waiting. */
+    if (s->has_inherited && s->registry.is_shared)
+        s->doubts.n_prefetched += n_young(s) + s->registry.prefetch - prefetched;
+    else if (s->has_inherited &&
+             n_unseen < 1) /* they are as many as this process's jobs that have begun */
         s->doubts.n_prefetched += n_young(s);
 }
 

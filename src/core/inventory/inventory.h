@@ -156,6 +156,7 @@ struct inventory {
     size_t n_lanes;
     bool has_more_lanes;
     struct inventory_figures figures; /* of the whole queue */
+    struct figure of_other_kinds;     /* the waiting jobs that are in no kind and no pile */
 };
 
 struct inventory_job {

@@ -156,6 +156,7 @@ void tally_waiting(struct inventory *inv, struct demand total, struct tally_doub
         tally_pile(inv, p, doubts);
         a.latest = has_jobs(p) ? mono_min(a.latest, p->oldest_at) : a.latest;
     }
+    inv->of_other_kinds = count_of(0, 0, 0, why_more_may_wait(0, doubts));
     /* In a pass, both queues may have counted a job. */
     double n_twice = doubts.is_sorting ? inv->piles[INVENTORY_INTAKE].demand.waiting : 0;
     inv->figures.waiting = count_of(

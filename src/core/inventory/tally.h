@@ -17,7 +17,7 @@ struct tally_doubts {
     bool is_uncounted;   /* RabbitMQ may have more */
 };
 
-/* Sets `waiting` and `oldest_ms` in the figures of the inventory, its kinds and its piles. */
+/* Sets `waiting` and `oldest_ms` in the figures of the inventory, its kinds and its piles, and `of_other_kinds`. */
 void tally_waiting(struct inventory *inv, struct demand total, struct tally_doubts doubts);
 
 #endif

@@ -29,12 +29,12 @@ def _marks(row):
     return {member: (mark["is"], mark["reason"]) for member, mark in row["inexact"].items()}
 
 
-def _consume(group, prefetch):
+def _consume(group, prefetch, queue=WORK):
     """Returns a function that gives the ids of the jobs that the new consumer has got."""
     connection, ids = group.enter_context(harness.connect(group.vhost.uri())), []
     channel = connection.channel()
     channel.basic_qos(prefetch_count=prefetch)
-    channel.basic_consume(WORK, lambda _, __, properties, ___: ids.append(properties.headers["x-harbinger-id"]))
+    channel.basic_consume(queue, lambda _, __, properties, ___: ids.append(properties.headers.get("x-harbinger-id")))
     return lambda: connection.process_data_events(0) or ids
 
 
@@ -186,7 +186,8 @@ def after_a_restart_the_age_and_the_finish_are_lower_bounds():
         of_jobs = dict.fromkeys(["oldest_ms", "waiting_work_ms", "done_in_ms"], ("at_least", "unseen_jobs"))
         of_jobs["failed_kinds"] = "at_least", "other_failures"
         of_silent_worker = dict.fromkeys(["running_jobs", "slots", "busy_slots"], ("at_least", "guessed_slots"))
-        of_silent_worker["waiting_jobs"] = "at_least", "inside_workers"  # it may hold more jobs of the earlier process
+        # It may hold more jobs of the earlier process.
+        of_silent_worker |= dict.fromkeys(["waiting_jobs", "kinds"], ("at_least", "inside_workers"))
         wait_until(lambda: _marks(jobs(daemon)) == of_jobs | of_silent_worker, what=lambda: jobs(daemon))
         wait_until(lambda: _tell(group, "w", [{"queue": JOBS, "slots": 1, "prefetch": 1, "busy": 1}])
                    or _marks(jobs(daemon)) == of_jobs, what=lambda: jobs(daemon))
@@ -224,6 +225,35 @@ def slots_that_run_another_queues_jobs_are_busy_and_prefetched_jobs_wait():
         equal((now["running_jobs"], now["busy_slots"], _marks(now)["done_in_ms"]), (1, 3, ("at_least", "shared_workers")))
         equal(_marks(now)["waiting_jobs"], ("at_most", "inside_workers"))  # the slot may have turned to the other queue
         assert "Worker slots: 3 of 3 busy" in printed(daemon), printed(daemon)
+
+
+def after_a_restart_a_shared_worker_may_hold_more_jobs_than_are_counted():
+    with Group() as group:
+        daemon = group.daemon(backend="sidecar")
+        _consume(group, 3)
+        group.publish(12, "long")
+        wait_for(daemon, "backlog", 9)
+        equal(daemon.stop(), 0)
+        daemon.start()
+        for n_busy in 1, 3:  # the slots may have turned to the other queue since the status
+            entries = [{"queue": JOBS, "slots": 3, "prefetch": 3, "busy": n_busy},
+                       {"queue": "other", "slots": 3, "busy": 3 - n_busy}]
+            wait_until(lambda: _tell(group, "w", entries) or ((now := jobs(daemon))["waiting_jobs"], now["running_jobs"],
+                       now["unlisted_consumers"]) == (9, n_busy, 0), what=lambda: jobs(daemon))
+            equal(_marks(jobs(daemon)).get("waiting_jobs"), ("at_least", "inside_workers"))
+
+
+def the_table_may_lack_the_kinds_that_a_worker_has_taken_from_the_intake():
+    with Group() as group:
+        daemon = group.daemon(backend="sidecar")
+        group.publish(3, "rare")
+        group.publish(200, "long")
+        _consume(group, 3, JOBS)
+        _consume(group, 3)
+        entries = [{"queue": JOBS, "slots": 1, "prefetch": 3, "busy": 1}]
+        wait_until(lambda: _tell(group, "w", entries) or (list(counts(daemon)) == ["p/long"] and _workers(daemon)
+                   and "waiting_jobs" not in _marks(jobs(daemon))), what=lambda: jobs(daemon))
+        equal(_marks(jobs(daemon)).get("kinds"), ("at_least", "inside_workers"))
 
 
 def the_backlog_is_unknown_while_rabbitmq_does_not_answer():

@@ -93,6 +93,8 @@ def a_backlog_is_compared_with_the_ledger() -> None:
     for member, value in dict(waiting_jobs=0, oldest_ms=5e3, done_in_ms=1e3, waiting_work_ms=9e3, busy_slots=1).items():
         equal(_not_right(_of_jobs([], **{member: value})), {member: "wrong"})
     equal(_not_right(_of_jobs([], kinds=[])), {"kinds.waiting mail": "wrong"})
+    marked = {"kinds": {"is": "at_least", "why": "the workers may have some"}}
+    equal(_not_right(_of_jobs([], kinds=[], inexact=marked)), {"kinds.waiting mail": "bounded"})
 
 
 def a_figure_may_be_absent_only_with_a_reason_after_an_event() -> None:

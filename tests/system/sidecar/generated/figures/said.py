@@ -47,7 +47,8 @@ def _members(row: Json, members: dict[str, str], queue: str, kind: str = "") -> 
 
 
 def of_jobs(text: str, kinds: list[str]) -> typing.Iterator[Figure]:
-    """A kind without a row has no waiting job, unless the answer has jobs of unknown kinds or lacks their number."""
+    """A kind without a row has no waiting job, unless the answer has jobs of unknown kinds, lacks their number, or marks
+    the table."""
     for answer in json.loads(text)["queues"]:
         queue, rows = answer["queue"], {kind_of(row["name"]): row for row in answer["kinds"]}
         yield from _members(answer, _OF_QUEUE, queue)
@@ -55,7 +56,7 @@ def of_jobs(text: str, kinds: list[str]) -> typing.Iterator[Figure]:
             if kind in rows:
                 yield from _members(rows[kind], _OF_KIND, queue, kind)
             elif not answer["elsewhere"] and "waiting_jobs" not in answer["inexact"]:
-                yield Figure("waiting", "kinds.waiting", queue, kind, 0)
+                yield Figure("waiting", "kinds.waiting", queue, kind, 0, *_mark(answer["inexact"].get("kinds", {})))
         failed = {kind_of(row["name"]): row for row in answer["failed_kinds"]}
         for kind in kinds:
             row = failed.get(kind, {"failures": 0})
