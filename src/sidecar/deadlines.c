@@ -32,6 +32,7 @@ void sidecar_gather_deadlines(const struct sidecar *s, struct forward_backlog *b
     b->has_ttl = b->ttl != MONO_NEVER;
     b->longest_ms = o->longest_ms;
     b->has_deadlines = deadlines_are_pending(&o->rule, now) || !s->decision.pass.has_counted;
+    b->may_expire = deadlines_may_drop_jobs(&o->rule, now);
     b->is_tight = deadlines_are_surely_tight(&o->rule, HUGE_VAL, now);
     struct queue_depth_value depth = {0};
     (void)headroom_depth(s->headroom, &depth);

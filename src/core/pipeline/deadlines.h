@@ -74,6 +74,7 @@ struct deadlines_stretch {
     uint64_t newest; /* the number of its latest job */
     uint64_t probe;  /* that of a job of the last level; 0 for none */
     uint8_t probe_rank, least_rank;
+    bool has_deadline; /* one of its jobs, even if that has passed */
     uint32_t n_jobs, n_unknown;
     double work_ms, longest_ms; /* of its jobs with an estimate */
     double peers_ms;            /* the most work that the other replicas have announced meanwhile */
@@ -118,7 +119,9 @@ void deadlines_lose_sight(struct deadlines *d);
 bool deadlines_are_unseen(const struct deadlines *d);
 /* Whether any job with a deadline may wait. */
 bool deadlines_are_pending(const struct deadlines *d, mono_t now);
-/* Whether a new replica would learn of them from the queue's TTL or from this one's announcement. */
+/* The same, or one whose deadline has passed. RabbitMQ drops a job only when it reaches the head of the queue. */
+bool deadlines_may_drop_jobs(const struct deadlines *d, mono_t now);
+/* Whether a new replica would learn of the pending ones from the queue's TTL or from this one's announcement. */
 bool deadlines_are_told(const struct deadlines *d, mono_t now);
 /* Whether a tight job may wait. */
 bool deadlines_are_tight(const struct deadlines *d, mono_t now);

@@ -340,19 +340,20 @@ def a_worker_without_the_package_gets_no_dead_job(app):
 
 @like_plain_rabbitmq(kinds=[CLASSIC])
 def a_worker_without_the_package_gets_no_job_that_expired_while_there_was_no_worker(app):
-    """The first job wakes an autoscaler. The second one expires at the latest when it reaches the head of its queue."""
+    """One job outlasts its deadline behind another, and is dropped when that one is moved to wake an autoscaler."""
     _declare(app)
     app.v.policy(INTAKE, TO_DLX)
     app.start_daemon(is_managed=True)
     leaving = app.start_worker()
-    app.publish(["lasting"], **ORDER)
-    leaving.take()
-    app.publish(["brief"], **ORDER, expiration="5000")
-    app.stop_worker(leaving)
+    app.publish(["running", "lasting"], **ORDER)
+    running = leaving.take()
+    app.publish(["brief"], **ORDER, expiration="1500")
+    time.sleep(1.5)
+    for tag in leaving.channel.consumer_tags:
+        leaving.channel.basic_cancel(tag)
+    leaving.finish(running)
     if app.daemon:
         app.daemon.wait_log("event=work.restored")
-    else:
-        time.sleep(5)
     rolled_back = app.subscribe(INTAKE)
     job = rolled_back.take()
     rolled_back.finish(job)
