@@ -12,7 +12,7 @@
  *   has an expiration, and no x-harbinger-deadline     none, because that would start again
  *   has lost a property, or our headers                none
  *
- * A wake uses harbinger.back.amq.wake.QUEUE instead, which the packages treat in the same way.
+ * A wake uses harbinger.back.amq.amq.wake.QUEUE instead, which the packages treat in the same way.
  *
  * A job with a deadline gets the rest of its time as its `expiration`, and x-harbinger-ttl keeps the producer's (io/amqp/ttl.h).
  *

@@ -42,7 +42,6 @@ static void join(struct deadlines_stretch *s, const struct deadlines_stretch *la
     }
     s->newest = later->newest;
     s->least_rank = (uint8_t)minimum(s->least_rank, later->least_rank);
-    s->has_deadline = s->has_deadline || later->has_deadline;
     s->n_jobs = clamped((uint64_t)s->n_jobs + later->n_jobs);
     s->n_unknown = clamped((uint64_t)s->n_unknown + later->n_unknown);
     s->work_ms += later->work_ms;
@@ -218,7 +217,7 @@ bool deadlines_are_pending(const struct deadlines *d, mono_t now)
 
 bool deadlines_may_drop_jobs(const struct deadlines *d, mono_t now)
 {
-    return deadlines_are_pending(d, now) || sum_of(d, now).has_deadline;
+    return d->has_met_deadline || deadlines_are_pending(d, now);
 }
 
 bool deadlines_are_told(const struct deadlines *d, mono_t now)
@@ -259,7 +258,6 @@ static struct deadlines_stretch stretch_of(uint64_t number, struct deadlines_job
 {
     struct deadlines_stretch s = empty_stretch(number, now);
     s.least_rank = s.probe_rank = job.rank;
-    s.has_deadline = job.lives_for != MONO_NEVER;
     s.n_jobs = 1;
     s.n_unknown = job.expected_ms < 0;
     s.work_ms = s.longest_ms = fmax(job.expected_ms, 0);
@@ -313,6 +311,7 @@ void deadlines_published(struct deadlines *d, uint64_t number, struct deadlines_
                          enum deadlines_place place, bool was_hurried, mono_t now)
 {
     struct deadlines_stretch s = stretch_of(number, job, now);
+    d->has_met_deadline = d->has_met_deadline || job.lives_for != MONO_NEVER;
     s.probe = place == DEADLINES_LAST ? number : 0;
     if (job.lives_for != MONO_NEVER)
         s.any = (struct deadlines_span){mono_add(now, job.lives_for / DEADLINES_PARTS),

@@ -74,7 +74,6 @@ struct deadlines_stretch {
     uint64_t newest; /* the number of its latest job */
     uint64_t probe;  /* that of a job of the last level; 0 for none */
     uint8_t probe_rank, least_rank;
-    bool has_deadline; /* one of its jobs, even if that has passed */
     uint32_t n_jobs, n_unknown;
     double work_ms, longest_ms; /* of its jobs with an estimate */
     double peers_ms;            /* the most work that the other replicas have announced meanwhile */
@@ -88,6 +87,7 @@ struct deadlines {
     struct deadlines_stretch stretches[DEADLINES_STRETCHES]; /* oldest first */
     unsigned n;                                              /* at least 1 */
     bool knows_all;                                          /* the inherited jobs have started */
+    bool has_met_deadline;                                   /* of a job that it has published */
     mono_t busy_until; /* the jobs that have started should have ended by then */
     double saved_ms;   /* the work of the jobs that may have been saved since the queue was empty */
     mono_t announced;  /* the shortest life; 0 for none */
@@ -119,7 +119,7 @@ void deadlines_lose_sight(struct deadlines *d);
 bool deadlines_are_unseen(const struct deadlines *d);
 /* Whether any job with a deadline may wait. */
 bool deadlines_are_pending(const struct deadlines *d, mono_t now);
-/* The same, or one whose deadline has passed. RabbitMQ drops a job only when it reaches the head of the queue. */
+/* The same, or one that was published at any time. It may have outlasted its deadline behind others, or a worker may have returned it. */
 bool deadlines_may_drop_jobs(const struct deadlines *d, mono_t now);
 /* Whether a new replica would learn of the pending ones from the queue's TTL or from this one's announcement. */
 bool deadlines_are_told(const struct deadlines *d, mono_t now);

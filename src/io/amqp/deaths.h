@@ -29,8 +29,9 @@
 #define DEATHS_MARK "x-harbinger-carried"
 /* Of the detour's relay or keeper (reroute.h). RabbitMQ reserves "amq.", so this is no other intake's way back. */
 #define BACK_RELAY_PREFIX "harbinger.back.amq."
-/* Of the exchange through which a wake moves jobs (restore/moved.h). The worker packages treat it like the way back. */
-#define WAKE_EXCHANGE_PREFIX BACK_RELAY_PREFIX "wake."
+/* Of the exchange through which a wake moves jobs (restore/moved.h). The worker packages treat it like the way back. The second
+ * "amq." keeps it apart from the relay of another intake. */
+#define WAKE_EXCHANGE_PREFIX BACK_RELAY_PREFIX "amq.wake."
 
 enum { DEATHS_MAX = 32 }; /* entries of a history */
 

@@ -8,6 +8,7 @@
  *   harbinger.to.WORK                                     yes       yes
  *   harbinger.back.QUEUE, without an x-death (a pass)     yes       yes
  *   harbinger.back.QUEUE, and x-death names the former    yes       no
+ *   a wake's exchange (deaths.h), without an x-death      yes       yes
  *   anything else                                         no        no
  *
  * RabbitMQ 3 continues an x-death that a producer has written, so the third row is not proof enough for a user_id.

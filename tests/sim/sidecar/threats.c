@@ -75,22 +75,23 @@ static void rollback_with_deaths(struct world *w)
 }
 
 /* The workers without the package come a while after the others have left, perhaps after a wake. Jobs expire before, during and
- * after that wake. */
+ * after that wake. Or the work queue is empty until the worker is killed during its only job. */
 static void rollback_with_gap(struct world *w)
 {
     struct rulebook *b = &w->site->rules;
     mono_t leaves_at = SETTLED + world_ms(w, 2000, 8000);
+    bool has_one_job = world_chance(w, 30);
     w->work->is_quorum = w->rabbit.is_quorum;
     w->site->are_unheard = false;
     w->site->threats.hides_dead_jobs = true;
-    w->usual_job = world_ms(w, 500, 1500);
+    w->usual_job = has_one_job ? 20 * MONO_S : world_ms(w, 500, 1500);
     b->policies[0].rules.exchange = world_chance(w, 50) ? OLD_EXCHANGE : NULL;
     b->policies[0].rules.ttl = world_ms(w, 8000, 30000);
     w->site->may_lag = MONO_NEVER;
     fleet_plan_arrival(w, START, 0, ROLE_BOTH, MONO_MS);
-    fleet_plan_departure(w, leaves_at, 0, world_chance(w, 50));
+    fleet_plan_departure(w, leaves_at, 0, has_one_job || world_chance(w, 50));
     fleet_plan_arrival(w, leaves_at + world_ms(w, 0, 40000), 1, ROLE_INTAKE, 0);
-    add_jobs(w, 60, SETTLED, SETTLED + 6 * MONO_S);
+    add_jobs(w, has_one_job ? 1 : 60, SETTLED, has_one_job ? SETTLED : SETTLED + 6 * MONO_S);
 }
 
 /* ---- a new length limit ---- */

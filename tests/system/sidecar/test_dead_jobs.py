@@ -379,6 +379,28 @@ def a_worker_without_the_package_gets_no_dead_job_after_the_delivery_limit_was_r
         equal(_bodies(app.dead_letters(1, rolled_back)), [("job", "order")])
 
 
+def workers_that_return_meet_no_detour_after_the_delivery_limit_was_raised():
+    """It would end a job at the work queue's lower limit."""
+    kind, = forwarded_kinds([QUORUM])
+    with Application(kind=kind) as app:
+        _declare(app)
+        app.v.policy(INTAKE, {**TO_DLX, "delivery-limit": 10})
+        app.start_daemon(is_managed=True)
+        leaving = app.start_worker()
+        app.publish(["job"], **ORDER, expiration="3600000")
+        app.v.policy(INTAKE, {**TO_DLX, "delivery-limit": 50})
+        app.await_policy("50")
+        app.stop_worker(leaving)
+        wait_until(lambda: app.statuses()[0]["work"]["obstacle"] == "no_workers", what=app.statuses)
+        app.let_pass(1)
+        app.subscribe()
+
+        def is_back():
+            assert f"harbinger.back.{INTAKE}" not in app.v.queues(), "the way back takes its detour"
+            return app.statuses()[0]["work"]["obstacle"] != "no_workers"
+        wait_until(is_back, what=app.statuses)
+
+
 def with_at_least_once_a_worker_without_the_package_gets_no_dead_job_and_a_full_queue_loses_none():
     kind, = forwarded_kinds([QUORUM])
     harness.evaluate("application:set_env(rabbit, dead_letter_worker_publisher_confirm_timeout, 3000).")
