@@ -32,6 +32,8 @@
 /* Of the exchange through which a wake moves jobs (restore/moved.h). The worker packages treat it like the way back. The second
  * "amq." keeps it apart from the relay of another intake. */
 #define WAKE_EXCHANGE_PREFIX BACK_RELAY_PREFIX "amq.wake."
+/* Of the detour's fork (reroute.h). Its alternate exchange is the wake's, which always leads to the intake. */
+#define FORK_EXCHANGE_PREFIX BACK_RELAY_PREFIX "amq.fork."
 
 enum { DEATHS_MAX = 32 }; /* entries of a history */
 

@@ -29,39 +29,71 @@ static int declare(struct reroute *r, struct topology_object object, const struc
     return declare_object(r->ch, &(struct declaration){.object = &object, .shape = shape}, NULL);
 }
 
-static int bind_queue(struct reroute *r, const char *queue, const char *exchange)
+static int bind_queue(struct reroute *r, const char *queue, const char *exchange, bool is_last)
 {
     struct topology_object binding = {.kind = TOPOLOGY_BINDING, .name = queue, .type = exchange};
     return declare_object(r->ch, &(struct declaration){.object = &binding},
-                          r->phase == ONLY_BINDING ? on_last_answer : NULL);
+                          is_last ? on_last_answer : NULL);
 }
 
-static int delete_queue(struct reroute *r, const char *name, bool is_last)
+static int declare_fanout(struct reroute *r, const char *name, const char *alternate)
+{
+    struct shape shape;
+    shape_init(&shape);
+    if (alternate != NULL)
+        shape_add(&shape, "alternate-exchange", alternate, 0);
+    return declare(
+        r, (struct topology_object){.kind = TOPOLOGY_EXCHANGE, .name = name, .type = "fanout"},
+        &shape);
+}
+
+static int delete_queue(struct reroute *r, const char *name)
 {
     amqp_queue_delete_t delete = {.queue = lib_string(name), .if_empty = true};
-    return channel_call(r->ch, AMQP_QUEUE_DELETE_METHOD, &delete,
-                        is_last && r->phase == GOING_DIRECT ? on_last_answer : NULL);
+    return channel_call(r->ch, AMQP_QUEUE_DELETE_METHOD, &delete, NULL);
 }
 
-/* The queue need not exist. */
-static int unbind_queue(struct reroute *r, const char *name, bool is_last)
+/* Neither the queue nor the exchange need exist. */
+static int unbind_queue(struct reroute *r, const char *name, const char *exchange, bool is_last)
 {
-    amqp_queue_unbind_t unbind = {.queue = lib_string(name),
-                                  .exchange = lib_string(r->job.exchange),
-                                  .routing_key = lib_string("")};
+    amqp_queue_unbind_t unbind = {
+        .queue = lib_string(name), .exchange = lib_string(exchange), .routing_key = lib_string("")};
     return channel_call(r->ch, AMQP_QUEUE_UNBIND_METHOD, &unbind, is_last ? on_last_answer : NULL);
 }
 
-/* No RabbitMQ has both a relay and a keeper. */
 static int ask_for_queue(struct reroute *r)
 {
-    bool has_relay = r->job.relay[0] != '\0', has_keeper = r->job.keeper[0] != '\0';
-    int rc = bind_queue(r, r->job.queue, r->job.exchange);
+    const struct reroute_job *job = &r->job;
+    amqp_exchange_delete_t delete = {.exchange = lib_string(job->fork)};
+    int rc = unbind_queue(r, job->exchange, job->fork, false);
+    if (rc == 0 && job->keeper[0] != '\0')
+        rc = unbind_queue(r, job->keeper, job->fork, false);
     if (rc == 0)
-        rc = delete_queue(r, r->job.exchange, !has_relay && !has_keeper);
-    if (rc == 0 && has_keeper)
-        return unbind_queue(r, r->job.keeper, r->phase == GOING_DIRECT);
-    return rc == 0 && has_relay ? delete_queue(r, r->job.relay, true) : rc;
+        rc = bind_queue(r, job->queue, job->exchange, false);
+    if (rc == 0)
+        rc = delete_queue(r, job->exchange);
+    if (rc == 0 && job->relay[0] != '\0')
+        rc = delete_queue(r, job->relay);
+    return rc < 0 ? rc
+                  : channel_call(r->ch, AMQP_EXCHANGE_DELETE_METHOD, &delete,
+                                 r->phase == GOING_DIRECT ? on_last_answer : NULL);
+}
+
+/* Until a detour is bound to the fork, each of these steps leaves a message with the queue alone. */
+static int ask_for_fork(struct reroute *r)
+{
+    const struct reroute_job *job = &r->job;
+    amqp_exchange_bind_t bind = {.destination = lib_string(job->fork),
+                                 .source = lib_string(job->exchange),
+                                 .routing_key = lib_string("")};
+    int rc = declare_fanout(r, job->alternate, NULL);
+    if (rc == 0)
+        rc = bind_queue(r, job->queue, job->alternate, false);
+    if (rc == 0)
+        rc = declare_fanout(r, job->fork, job->alternate);
+    if (rc == 0)
+        rc = channel_call(r->ch, AMQP_EXCHANGE_BIND_METHOD, &bind, NULL);
+    return rc < 0 ? rc : unbind_queue(r, job->queue, job->exchange, false);
 }
 
 /* Its exchange ends with it. `first` becomes the shape of the queue before it. */
@@ -79,7 +111,7 @@ static int ask_for_relay(struct reroute *r, struct shape *first)
         declare(r, (struct topology_object){.kind = TOPOLOGY_QUEUE, .name = name}, &r->job.detour);
     if (rc == 0)
         rc = declare(r, exchange, &plain);
-    return rc < 0 ? rc : bind_queue(r, name, name);
+    return rc < 0 ? rc : bind_queue(r, name, name, false);
 }
 
 static int ask_for_detour(struct reroute *r)
@@ -91,25 +123,21 @@ static int ask_for_detour(struct reroute *r)
     if (rc == 0)
         rc = declare(r, (struct topology_object){.kind = TOPOLOGY_QUEUE, .name = name}, &first);
     if (rc == 0)
-        rc = bind_queue(r, name, r->job.exchange);
-    if (rc == 0 && other[0] != '\0')
-        rc = unbind_queue(r, other, false);
-    return rc < 0 ? rc : unbind_queue(r, r->job.queue, true);
+        rc = ask_for_fork(r);
+    if (rc == 0)
+        rc = bind_queue(r, name, r->job.fork, other[0] == '\0');
+    return rc == 0 && other[0] != '\0' ? unbind_queue(r, other, r->job.fork, true) : rc;
 }
 
 static int ask(struct reroute *r)
 {
     struct channel_options options = {.on_closed = on_closed, .ctx = r};
-    struct topology_object exchange = {
-        .kind = TOPOLOGY_EXCHANGE, .name = r->job.exchange, .type = "fanout"};
     struct conn *conn = link_conn(r->link);
-    struct shape plain;
-    shape_init(&plain);
     int rc = conn != NULL ? channel_new(conn, &options, &r->ch) : ERR_LOST;
-    if (rc == 0 && r->phase == ONLY_BINDING)
-        return bind_queue(r, r->job.queue, r->job.exchange);
-    if (rc == 0)
-        rc = declare(r, exchange, &plain);
+    if (rc == 0 && r->phase != ONLY_BINDING)
+        rc = declare_fanout(r, r->job.exchange, NULL);
+    if (rc == 0 && (r->phase == ONLY_BINDING || r->job.fork[0] == '\0'))
+        return bind_queue(r, r->job.queue, r->job.exchange, true);
     if (rc == 0 && r->phase != TRYING_DETOUR)
         rc = ask_for_queue(r);
     return rc == 0 && r->phase != GOING_DIRECT ? ask_for_detour(r) : rc;

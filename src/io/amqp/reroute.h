@@ -5,7 +5,12 @@
  * A detour that must keep refused messages is the *keeper*, a quorum queue. AMQP does not show what that still keeps, so it is only
  * unbound, and never deleted or replaced.
  *
- * The new binding comes before the old one goes, so a message is never unroutable, and for a moment it can reach both queues.
+ * No message may reach both queues or neither, so a single binding must decide. That is the detour's binding to the *fork*, an exchange
+ * that exists only for as long as the detour. RabbitMQ gives a queue one copy of a message, however many ways lead there.
+ *
+ *   the exchange ─► the fork ─► the detour, if it is bound
+ *                      └─► its alternate exchange, which stays ─► the queue
+ *
  * A detour that exists with other arguments is replaced. If RabbitMQ refuses the detour, the exchange leads to the queue.
  * A user who may not configure the exchange gets only that binding.
  */
@@ -20,9 +25,10 @@
 struct reroute;
 
 struct reroute_job {
-    const char *exchange, *queue; /* borrowed until `done` */
-    char relay[256];              /* "" for none */
-    char keeper[256];             /* "" if there never is one */
+    const char *exchange, *queue;   /* borrowed until `done` */
+    char fork[256], alternate[256]; /* "" if there never is a detour */
+    char relay[256];                /* "" for none */
+    char keeper[256];               /* "" if there never is one */
     bool takes_detour, takes_keeper;
     struct shape detour; /* the arguments of its last queue */
     /* Called once, from the loop; it may free the reroute. `why` is NULL after a success. */

@@ -347,11 +347,11 @@ class Application(contextlib.ExitStack):
 
     def await_way_back(self, detour=None):
         """Waits until the way back leads only to the intake, or only to a detour with this text in its queues' arguments."""
-        back = f"harbinger.back.{self.intake}"
+        back, fork = f"harbinger.back.{self.intake}", f"harbinger.back.amq.amq.fork.{self.intake}"
 
         def targets():
             said = evaluate(f"""lists:flatten(io_lib:format("~1000p", [[{{Name, amqqueue:get_arguments(Q)}}
-                || From <- [{erlang(back)}, {erlang(f"harbinger.back.amq.{self.intake}")}],
+                || From <- [{erlang(back)}, {erlang(f"harbinger.back.amq.{self.intake}")}, {erlang(fork)}],
                    B <- rabbit_binding:list_for_source(rabbit_misc:r({erlang(self.v.name)}, exchange, From)),
                    {{resource, _, _, Name}} = To <- [element(4, B)], {{ok, Q}} <- [rabbit_amqqueue:lookup(To)]]])).""")
             return said.replace("\\", "")

@@ -379,6 +379,29 @@ def a_worker_without_the_package_gets_no_dead_job_after_the_delivery_limit_was_r
         equal(_bodies(app.dead_letters(1, rolled_back)), [("job", "order")])
 
 
+def no_job_is_dead_lettered_twice_while_the_detour_ends():
+    with Application() as app:
+        _declare(app)
+        app.v.channel.queue_bind("dead", "dlx", WORK)
+        app.v.policy(INTAKE, TO_DLX)
+        app.start_daemon(is_managed=True)
+        leaving = app.start_worker()
+        app.publish(["first"], **ORDER, expiration="3600000")
+        app.stop_worker(leaving)
+        app.await_way_back(detour="dlx")
+        worker, sent = app.subscribe(WORK), ["first"]
+
+        def reject_many():
+            for _ in range(500):
+                sent.append(str(len(sent)))
+                app.enqueue(sent[-1:], key=WORK)
+                worker.channel.basic_reject(worker.take().tag, requeue=False)
+        wait_until(lambda: reject_many() or f"harbinger.back.{INTAKE}" not in app.v.queues(), what="the detour's end")
+        worker.reject(1)
+        app.await_forwarded()
+        equal([letter.body for letter in app.dead_letters(len(sent), worker)], sorted(sent))
+
+
 def workers_that_return_meet_no_detour_after_the_delivery_limit_was_raised():
     """It would end a job at the work queue's lower limit."""
     kind, = forwarded_kinds([QUORUM])
