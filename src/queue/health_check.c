@@ -130,6 +130,9 @@ static void watch(struct queue *q, mono_t now)
     c->has_missed_jobs |=
         c->unwatched_until == MONO_NEVER && sight.n_workers + c->n_workers > 0 &&
         (queue_backlog(q) + waits_last(q->wait_recorder.waits) > 0 || !c->began_untaught);
+    /* A worker can end before it has sent its last reports. */
+    c->has_missed_jobs |=
+        sight.n_workers < c->n_workers && waits_n_open_since(q->wait_recorder.waits, 0) > 0;
     c->unwatched_until = sees ? mono_min(c->unwatched_until, now) : MONO_NEVER;
     if (sight.n_workers != c->n_workers)
         c->staffed_at = now;

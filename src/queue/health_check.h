@@ -36,7 +36,7 @@ struct health_check {
     mono_t staffed_at;      /* when the number of workers last changed */
     uint32_t n_workers;
     uint64_t n_ended_then;    /* jobs, at the later of those two times */
-    bool has_missed_jobs;     /* workers may have run some of which the record knows nothing */
+    bool has_missed_jobs;     /* workers may have run some whose end the record lacks */
     bool is_rid_of_inherited; /* no job that an earlier process has forwarded waits any more */
     bool began_untaught;      /* no snapshot has told a duration */
     /* It has then learned from such jobs, which are the longer ones. Their backlog still lasts, or few jobs have followed. */

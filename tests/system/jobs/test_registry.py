@@ -256,6 +256,23 @@ def the_table_may_lack_the_kinds_that_a_worker_has_taken_from_the_intake():
         equal(_marks(jobs(daemon)).get("kinds"), ("at_least", "inside_workers"))
 
 
+def a_worker_that_goes_may_take_the_reports_of_failures_with_it():
+    with Group() as group:
+        daemon = group.daemon(backend="sidecar")
+        _consume(group, 1)
+        with harness.connect(group.vhost.uri()) as connection:
+            leaving = connection.channel()
+            leaving.basic_qos(prefetch_count=1)
+            leaving.basic_consume(WORK, lambda *_: None)
+            wait_for(daemon, "work.obstacle", "")
+            forwards_at = daemon.status()["uptime_s"]
+            wait_for(daemon, "uptime_s", lambda uptime: uptime > forwards_at + 2)  # two ticks have seen the workers
+            group.publish(12, "long")
+            wait_for(daemon, "backlog", 10)
+            equal(_marks(jobs(daemon)).get("failed_kinds"), None)
+        wait_until(lambda: _marks(jobs(daemon)).get("failed_kinds") == ("at_least", "other_failures"), what=lambda: jobs(daemon))
+
+
 def the_backlog_is_unknown_while_rabbitmq_does_not_answer():
     with Group() as group, Proxy(harness.amqp_port()) as link:
         daemon = group.daemon(backend="sidecar", uri=group.vhost.uri(port=link.port))
