@@ -1066,6 +1066,24 @@ START_TEST(the_intake_of_another_replica_is_no_worker)
 }
 END_TEST
 
+START_TEST(the_subscription_that_the_intake_has_just_cancelled_is_no_worker)
+{
+    begin();
+    facts.workers.local = 1;
+    ck_assert_int_eq(after_ms(5000)->state, HOLD_HOLDING);
+    facts.workers.local = 0;
+    mono_t left_at = now;
+    ck_assert_int_eq(after_ms(4900)->state, HOLD_HOLDING);
+    ck_assert_uint_eq(hold.count.consumers, 1);
+    now += 200 * MONO_MS;
+    facts.answer.is_new = false;
+    ck_assert_int_eq(hold_step(&hold, &options, &facts, now)->obstacle, HOLD_IDLE);
+    facts.intake.least_subscribed = facts.intake.most_subscribed = facts.intake.counted = 0;
+    (void)hold_step(&hold, &options, &facts, now); /* RabbitMQ has not been asked again yet */
+    ck_assert_int_eq(hold.any_worker_at, left_at);
+}
+END_TEST
+
 START_TEST(a_direct_consumer_is_a_worker_unless_the_count_of_an_expiring_queue_is_stale)
 {
     for (int expires = 0; expires < 2; expires++) {
@@ -1382,6 +1400,7 @@ Suite *suite(void)
         a_new_pause_wakes_it_until_a_job_could_start,
         a_pause_does_not_wake_it_without_a_lane_or_if_the_queue_expires,
         the_intake_of_another_replica_is_no_worker,
+        the_subscription_that_the_intake_has_just_cancelled_is_no_worker,
         a_direct_consumer_is_a_worker_unless_the_count_of_an_expiring_queue_is_stale,
         it_steps_aside_unless_the_delivery_limit_is_two_above_the_replicas,
         it_stays_aside_while_one_of_too_many_replicas_restarts,
